@@ -448,7 +448,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
     ) -> SeriesInspector:
         """Correct the lines of a series on all its scans or images, and decide their vectors.
 
-        Lines from a segmented detector are corrected on the `StereoPair` of its segments.
+        Lines from a segmented detector are corrected on the `StereoPair` of its segments; if they
+        were matched, that opens :meth:`edit`.
 
         Parameters
         ----------

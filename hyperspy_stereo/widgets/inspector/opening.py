@@ -7,6 +7,7 @@ from typing import Any
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.provenance import stereo_entry
+from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.widgets.inspector.segment_inspector import SegmentInspector
 from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
@@ -20,4 +21,6 @@ def open_inspector(
     """Return the inspector of segments or that of a series, whichever the lines come from."""
     if lines.series is None and stereo_entry(lines, "Detection", "read") == "segments":
         return SegmentInspector(recordings, lines, path, show_progressbar)
+    if lines.series is None and isinstance(recordings, StereoPair):  # its lines were matched
+        return lines.edit(recordings, path)
     return SeriesInspector(recordings, lines, path, show_progressbar)
