@@ -23,6 +23,8 @@ from ._version import __version__ as __version__
 from .lines.network import DislocationNetwork as DislocationNetwork
 from .particles.cloud import ParticleCloud as ParticleCloud
 from .particles.distribution.radial_distribution import RadialDistribution as RadialDistribution
+from .series.reading.indexed_patterns import index_patterns as index_patterns
+from .series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.atomic_image import AtomicImage as AtomicImage
 from .signals.column_map import ColumnMap as ColumnMap
 from .signals.dislocation_map import DislocationMap as DislocationMap
@@ -32,8 +34,6 @@ from .signals.micrograph import Micrograph as Micrograph
 from .signals.mosaic import stitch as stitch
 from .signals.particle_map import ParticleMap as ParticleMap
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
-from .signals.series.indexed_patterns import index_patterns as index_patterns
-from .signals.series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.stereo_pair import StereoPair as StereoPair
 from .topology.result import TopologyScore as TopologyScore
 from .warning_classes import AlignmentWarning as AlignmentWarning

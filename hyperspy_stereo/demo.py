@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
     from hyperspy_stereo.signals.stereo_pair import StereoPair
     from hyperspy_stereo.simulation.scoring import Score, TrueFoil
     from hyperspy_stereo.simulation.truth import ScanTruth

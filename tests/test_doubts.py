@@ -9,7 +9,7 @@ import pytest
 from hyperspy_stereo import CalibrationWarning, load
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.provenance import record_of
-from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import (
     WarningLog,
     doubts_of,

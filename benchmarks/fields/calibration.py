@@ -56,7 +56,7 @@ from hyperspy_stereo.multiview.visibility.evidence import (
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
 from hyperspy_stereo.multiview.visibility.reader import READER_FILE, Reader
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
-from hyperspy_stereo.signals.series.images.reading import read_images
+from hyperspy_stereo.series.reading.images import read_images
 
 RECORDS = tuple(range(8)), (0, 1, 2, 6)
 N_FIELDS = 15  # three of each mode

@@ -20,7 +20,7 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.files.sheets.notes_table import read_notes_table
+from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 
 BEAM_ENERGY_KEV = 180
 HOLDER_AXIS_DEG = -90

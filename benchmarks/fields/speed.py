@@ -25,7 +25,7 @@ from benchmarks.fields.scores import format_row, score_field
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.multiview.validation import check_by_prediction
-from hyperspy_stereo.signals.series.images import by_geometry
+from hyperspy_stereo.series.micrographs import by_geometry
 
 TABLES = ("line_table", "contrast_table", "slip_table", "junction_table", "dislocation_table")
 

@@ -50,7 +50,7 @@ from benchmarks.scans.series_scores import (
     shared_truth,
 )
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.signals.series import joining
+from hyperspy_stereo.series.scans import joining
 from hyperspy_stereo.simulation.files import write_mib
 
 SPEED_SEED = 84_300

@@ -26,8 +26,8 @@ from benchmarks.scans.proving_ground import (
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.joint_fit.joint.arms import resample
 from hyperspy_stereo.refinement.curves import unit
-from hyperspy_stereo.series.joint.arms import resample
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil, remount_foil
 

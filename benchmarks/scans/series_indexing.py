@@ -28,8 +28,8 @@ from hyperspy_stereo import reconstruct_series
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.multiview.notes.holder import Holder
-from hyperspy_stereo.signals.series import joining
-from hyperspy_stereo.signals.series.tracing import Tracer
+from hyperspy_stereo.series.scans import joining
+from hyperspy_stereo.series.scans.tracing import Tracer
 from hyperspy_stereo.signals.steps.crystal.orienting import detector_to_scan, lattice_in_scan
 
 SHAPE, N_AREAS = (56, 56), 12

@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from hyperspy_stereo.command.console import print_line, print_row
-from hyperspy_stereo.files.sheets.notes_files import is_table, write_notes_table
+from hyperspy_stereo.series.reading.sheets.notes_files import is_table, write_notes_table
 
 
 def write_draft(folder: Path, table: Path) -> None:
     """Write a new `table` with all that the files of a folder state."""
     from hyperspy_stereo.lines.series.names import list_images, name_image
-    from hyperspy_stereo.signals.series.logbook.drafting import draft_notes
+    from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
 
     if not is_table(table):
         raise ValueError(f"--notes is {table}; the name of a new table must end in .csv or .xlsx.")

@@ -10,7 +10,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.outputs import Result
-from hyperspy_stereo.files.sheets.cells import ENERGY_LIMITS_KEV, locate, read_indices, read_number
+from hyperspy_stereo.series.reading.sheets.cells import (
+    ENERGY_LIMITS_KEV,
+    locate,
+    read_indices,
+    read_number,
+)
 from hyperspy_stereo.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from hyperspy_stereo.command.console import print_warning
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.files.sheets.spreadsheet import (
+from hyperspy_stereo.series.reading.sheets.spreadsheet import (
     SEPARATORS,
     check_quotes,
     numbered_rows,

@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.job import Job, checked_scan
-from hyperspy_stereo.files.sheets.cells import read_number
-from hyperspy_stereo.files.sheets.notes_columns import COLUMNS
-from hyperspy_stereo.files.sheets.notes_files import check_files, find_rows
-from hyperspy_stereo.files.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.image.modes import MODES
+from hyperspy_stereo.series.reading.sheets.cells import read_number
+from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
+from hyperspy_stereo.series.reading.sheets.notes_files import check_files, find_rows
+from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
 
 NOTES_OPTIONS = {
     "notes": "table with a row for each image, as a .csv or .xlsx file",
@@ -92,9 +92,9 @@ class NotedSeries:
 
     def load(self, jobs: Sequence[Job]) -> tuple[list[Any], dict[str, Any]]:
         """Return the image or scan of each job, and the arguments of ``reconstruct_series``."""
-        from hyperspy_stereo.signals.series.images.pixels import has_pixel_size, is_image
-        from hyperspy_stereo.signals.series.images.tags import read_convergence_angle
-        from hyperspy_stereo.signals.series.logbook.arguments import list_arguments, open_row
+        from hyperspy_stereo.series.reading.logbook.arguments import list_arguments, open_row
+        from hyperspy_stereo.series.reading.pixels import has_pixel_size, is_image
+        from hyperspy_stereo.series.reading.tags import read_convergence_angle
 
         signals = []
         for row, job in zip(self.rows, jobs, strict=True):
@@ -119,9 +119,10 @@ class NotedSeries:
         self, signals: Sequence[Any], arguments: Mapping[str, Any], job: Job
     ) -> IndexedPatterns:
         """Index the patterns of the loaded series ahead of its fit, so that they can be drawn."""
-        from hyperspy_stereo.signals.series.images import conditions, reading
-        from hyperspy_stereo.signals.series.images.holder_angles import complete_holder_angles
-        from hyperspy_stereo.signals.series.indexed_patterns import index_patterns
+        from hyperspy_stereo.series.reading import conditions
+        from hyperspy_stereo.series.reading import images as reading
+        from hyperspy_stereo.series.reading.holder_angles import complete_holder_angles
+        from hyperspy_stereo.series.reading.indexed_patterns import index_patterns
 
         assert job.crystal is not None
         names = reading.name_images(signals)
@@ -163,7 +164,7 @@ def _roi(rectangle: list[float], first: Any) -> Any:
     """Return a rectangle in nm from the first pixel as a region in the units of the image."""
     from hyperspy.roi import RectangularROI
 
-    from hyperspy_stereo.signals.series.images.pixels import image_axes, pixel_size_of
+    from hyperspy_stereo.series.reading.pixels import image_axes, pixel_size_of
 
     pixel_size = pixel_size_of(first)
     (left, right), (top, bottom) = (

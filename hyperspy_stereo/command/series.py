@@ -15,7 +15,7 @@ from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, set_war
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
 
 SHARED_OPTIONS = (
     *("crystal", "defocus_sign", "flip", "clean", "beam_energy", "thickness"),
@@ -88,7 +88,7 @@ def reconstruct_jobs(
     on_indexed: Callable[[IndexedPatterns], None] | None = None,
 ) -> DislocationNetwork:
     """Load the scan or the image of each job, and return the network of all."""
-    from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
+    from hyperspy_stereo.series.reconstructing import reconstruct_series
 
     log, scans, job = WarningLog(), [], jobs[0]
     # They stand in the result and its report. Others' notices mean nothing on a command line.

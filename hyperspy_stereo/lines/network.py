@@ -898,7 +898,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         DislocationNetwork
             The lines of the region, in the frame of this network.
         """
-        from hyperspy_stereo.signals.series.images.refining import refine_region
+        from hyperspy_stereo.series.micrographs.refining import refine_region
 
         return refine_region(
             self, roi, convergence_angle, collection_angle, show_progressbar, device

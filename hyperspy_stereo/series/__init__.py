@@ -1,1 +1,1 @@
-"""Several scans of one area, each under its own reflection, become one network."""
+"""The main job: reads the recordings of one area, and runs the steps that give their network."""

@@ -739,7 +739,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_crystal("Ni").next_reflections(defocus_sign=1)  # doctest: +SKIP
         """
         from hyperspy_stereo.multiview.notes.holder import Holder
-        from hyperspy_stereo.signals.series.planning import next_reflections
+        from hyperspy_stereo.signals.steps.tilting.planning import next_reflections
 
         limit = checks.real_number(max_tilt, "max_tilt", "degrees")
         holder = Holder.checked(holder_axis, holder_angles)

@@ -15,7 +15,6 @@ from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.series.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
@@ -28,6 +27,7 @@ from hyperspy_stereo.signals.steps.segments import (
     with_same_contrast,
 )
 from hyperspy_stereo.signals.steps.stacking import as_list, stacked
+from hyperspy_stereo.signals.steps.tilting.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
 from hyperspy_stereo.signals.view_stack import AXIS_COLUMN, RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import WarningLog

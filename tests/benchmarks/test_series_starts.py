@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from benchmarks.scans import series
-from hyperspy_stereo.signals.series import joining
+from hyperspy_stereo.series.scans import joining
 
 
 def test_only_the_joint_fit_is_repeated_and_each_half_has_its_own_starts(tmp_path, monkeypatch):

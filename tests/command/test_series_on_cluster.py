@@ -9,9 +9,9 @@ from tifffile import imwrite
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
 from hyperspy_stereo.cluster import as_finished, worker_number
 from hyperspy_stereo.datasets import stereo_pair
-from hyperspy_stereo.signals.series.images.patterns import open_patterns
-from hyperspy_stereo.signals.series.images.pixels import image_of
-from hyperspy_stereo.signals.series.logbook.opening import open_recording
+from hyperspy_stereo.series.reading.logbook.opening import open_recording
+from hyperspy_stereo.series.reading.patterns import open_patterns
+from hyperspy_stereo.series.reading.pixels import image_of
 from hyperspy_stereo.simulation import simulate_scan
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

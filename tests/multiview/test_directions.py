@@ -9,7 +9,7 @@ import pytest
 from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes
 from hyperspy_stereo.multiview.notes.holder import axis_difference
 from hyperspy_stereo.multiview.posing.axis import AxisFit
-from hyperspy_stereo.signals.series.images.directions import DirectionFinder
+from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from tests.series.noted_routes import misorientation, route
 
 MATERIAL, NOTES, MATRICES = route("two zones", errors=0.0)

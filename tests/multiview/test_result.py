@@ -9,11 +9,11 @@ import pytest
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.series.poses import moved_points
 from hyperspy_stereo.lines.series.record import choose_recordings
 from hyperspy_stereo.multiview.cameras import project
 from hyperspy_stereo.series.by_hand.difference import difference_image
-from hyperspy_stereo.series.result.stored_fit import posed_images_of
 from tests.multiview.drawn_result import (
     REFLECTIONS,
     THICKNESS_PX,

@@ -15,13 +15,13 @@ from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.scan.indexing import in_grain
 from hyperspy_stereo.scan.indexing.hints import Hints
-from hyperspy_stereo.signals.series.calibrating import Member, calibrate_alone
-from hyperspy_stereo.signals.series.common_indexing import (
+from hyperspy_stereo.series.scans.calibrating import Member, calibrate_alone
+from hyperspy_stereo.series.scans.common_indexing import (
     index_together,
     read_holder_tilts,
     with_band_of_lattice,
 )
-from hyperspy_stereo.signals.series.joining import JointFit, find_unexplained
+from hyperspy_stereo.series.scans.joining import JointFit, find_unexplained
 from tests.series.modelled_series import junction
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning")

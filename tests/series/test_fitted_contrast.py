@@ -6,10 +6,10 @@ import pytest
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystallography.likelihood import candidates_of
+from hyperspy_stereo.joint_fit.placing import Reflection
+from hyperspy_stereo.joint_fit.registration import Curves, Pose
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.series.pairs.fitted import FittedContrast
-from hyperspy_stereo.series.placing import Reflection
-from hyperspy_stereo.series.registration import Curves, Pose
 
 FOIL = FoilOrientation("Ni", (0, 1, 1), (2, 0, 0))
 CANDIDATES = candidates_of([FOIL], None)

@@ -9,22 +9,22 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import threads
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.joint_fit.joint import workers
+from hyperspy_stereo.joint_fit.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
+from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.joint_fit.joint_search import EXIT, JointSearch
+from hyperspy_stereo.joint_fit.moves.ends import choose_relaxation
+from hyperspy_stereo.joint_fit.moves.face_search import search_face
+from hyperspy_stereo.joint_fit.moves.geometry import fit_geometry
+from hyperspy_stereo.joint_fit.moves.shift_search import search_shifts
+from hyperspy_stereo.joint_fit.moves.splitting import choose_split_width
+from hyperspy_stereo.joint_fit.registration import Pose
+from hyperspy_stereo.joint_fit.result.segments import _join_contacts
+from hyperspy_stereo.joint_fit.seeking import seeker
+from hyperspy_stereo.joint_fit.topology.meetings import MAX_GROUPS, Ends
+from hyperspy_stereo.joint_fit.topology.pieces import Piece
+from hyperspy_stereo.joint_fit.topology.zipping import zip_arms
 from hyperspy_stereo.light_field.calibration import calibration_from_text
-from hyperspy_stereo.series.joint import workers
-from hyperspy_stereo.series.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
-from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.joint_search import EXIT, JointSearch
-from hyperspy_stereo.series.moves.ends import choose_relaxation
-from hyperspy_stereo.series.moves.face_search import search_face
-from hyperspy_stereo.series.moves.geometry import fit_geometry
-from hyperspy_stereo.series.moves.shift_search import search_shifts
-from hyperspy_stereo.series.moves.splitting import choose_split_width
-from hyperspy_stereo.series.registration import Pose
-from hyperspy_stereo.series.result.segments import _join_contacts
-from hyperspy_stereo.series.seeking import seeker
-from hyperspy_stereo.series.topology.meetings import MAX_GROUPS, Ends
-from hyperspy_stereo.series.topology.pieces import Piece
-from hyperspy_stereo.series.topology.zipping import zip_arms
 from tests.series.modelled_series import (
     ARMS,
     NODE,

@@ -20,14 +20,14 @@ from benchmarks.scans.series_scores import series_scores
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.joint_fit.planning import plan_reflections
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
-from hyperspy_stereo.series.planning import plan_reflections
-from hyperspy_stereo.signals.series import joining, scan_steps
-from hyperspy_stereo.signals.series.reconstructing import _fit_explained
-from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.series.reconstructing import _fit_explained
+from hyperspy_stereo.series.remarks import Remarks
+from hyperspy_stereo.series.scans import joining, scan_steps
 from hyperspy_stereo.warning_classes import warnings_of
 from hyperspy_stereo.widgets import edit_file
 

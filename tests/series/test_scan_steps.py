@@ -7,8 +7,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import CalibrationWarning, Diffraction4DStereo, progress
-from hyperspy_stereo.signals.series import scan_steps
-from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.series.remarks import Remarks
+from hyperspy_stereo.series.scans import scan_steps
 
 
 @pytest.mark.parametrize("n_threads", [1, 2])

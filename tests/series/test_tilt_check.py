@@ -10,9 +10,9 @@ from scipy.spatial.transform import Rotation
 from benchmarks.scans.series_check import spoil_depths
 from hyperspy_stereo import CalibrationWarning
 from hyperspy_stereo.geometry.views import stereo_angle
+from hyperspy_stereo.joint_fit.joint.arms import Arm, resample
+from hyperspy_stereo.joint_fit.result.tilt_check import measure_agreement
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.series.joint.arms import Arm, resample
-from hyperspy_stereo.series.result.tilt_check import measure_agreement
 from hyperspy_stereo.warning_classes import warnings_of
 from tests.series.modelled_series import STEP, junction, lines_in_scan, network_of, number_of
 

@@ -12,7 +12,7 @@ from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.multiview.preparing import binning_for, find_holes, fine_binning_for
-from hyperspy_stereo.signals.series.images.reading import fingerprint_of, is_image, read_images
+from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 TEM = "Acquisition_instrument.TEM"

@@ -21,8 +21,8 @@ from hyperspy_stereo.lines.series.verdicts import (
     overruled,
     verdicts_by_hand,
 )
+from hyperspy_stereo.series.reading.pixels import fingerprint_of
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
-from hyperspy_stereo.signals.series.images.pixels import fingerprint_of
 from tests.series.fitted_images import fitted_images
 from tests.series.modelled_images import with_open_sign
 from tests.series.modelled_series import SIDE, STEP

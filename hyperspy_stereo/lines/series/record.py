@@ -116,7 +116,7 @@ class Series:
     matches: tuple[Match, ...] = ()
     agreement: Agreement | None = None
     chosen_by: np.ndarray | None = None
-    _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
+    _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `StoredFit`
     prediction: Prediction | None = None
     _posed_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `PosedImages`
     _verdicts: np.ndarray | None = None  # (N, S), each a measured `Verdict` or `NO_VERDICT`

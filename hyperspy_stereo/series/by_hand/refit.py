@@ -14,6 +14,19 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
+from hyperspy_stereo.joint_fit.joint.arms import LOOSE, Arm, resample
+from hyperspy_stereo.joint_fit.joint.evidence import Evidence
+from hyperspy_stereo.joint_fit.joint.start import suggest_vector
+from hyperspy_stereo.joint_fit.joint.state import JointState, Simulation
+from hyperspy_stereo.joint_fit.joint_search import JointSearch
+from hyperspy_stereo.joint_fit.moves.ends import settle_arm
+from hyperspy_stereo.joint_fit.moves.geometry import fit_courses
+from hyperspy_stereo.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.joint_fit.result.image_calibration import image_calibration
+from hyperspy_stereo.joint_fit.result.probabilities import vector_probabilities
+from hyperspy_stereo.joint_fit.result.segments import Segment, find_given
+from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit, posed_images_of
+from hyperspy_stereo.joint_fit.topology.fixed_nodes import choose_vectors
 from hyperspy_stereo.light_field.by_hand.junctions import with_end_at
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
@@ -31,19 +44,6 @@ from hyperspy_stereo.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
-from hyperspy_stereo.series.joint.arms import LOOSE, Arm, resample
-from hyperspy_stereo.series.joint.evidence import Evidence
-from hyperspy_stereo.series.joint.start import suggest_vector
-from hyperspy_stereo.series.joint.state import JointState, Simulation
-from hyperspy_stereo.series.joint_search import JointSearch
-from hyperspy_stereo.series.moves.ends import settle_arm
-from hyperspy_stereo.series.moves.geometry import fit_courses
-from hyperspy_stereo.series.result.assembly import assemble_network
-from hyperspy_stereo.series.result.image_calibration import image_calibration
-from hyperspy_stereo.series.result.probabilities import vector_probabilities
-from hyperspy_stereo.series.result.segments import Segment, find_given
-from hyperspy_stereo.series.result.stored_fit import StoredFit, posed_images_of
-from hyperspy_stereo.series.topology.fixed_nodes import choose_vectors
 from hyperspy_stereo.threads import one_blas_thread
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors

@@ -11,6 +11,7 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.joint_fit.result.new_lines import judge_new_lines
 from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network, find_new_lines
 from hyperspy_stereo.light_field.by_hand.picking import point_at
@@ -27,7 +28,6 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plai
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
-from hyperspy_stereo.series.result.new_lines import judge_new_lines
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure

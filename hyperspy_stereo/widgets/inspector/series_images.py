@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, ClassVar
 import numpy as np
 
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
-from hyperspy_stereo.series.result.stored_fit import posed_images_of
-from hyperspy_stereo.signals.series.images.pixels import check_kind, image_of
-from hyperspy_stereo.signals.series.logbook.arguments import open_images
+from hyperspy_stereo.series.reading.logbook.arguments import open_images
+from hyperspy_stereo.series.reading.pixels import check_kind, image_of
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
 
 if TYPE_CHECKING:

@@ -1,0 +1,1 @@
+"""One network fitted to the contrast of several scans or images."""

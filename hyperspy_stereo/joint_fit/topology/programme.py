@@ -1,0 +1,54 @@
+"""Chooses among the meetings by an integer programme, which SciPy's HiGHS solves.
+
+There is one unknown for each meeting: whether it is chosen. Each end is in one meeting at most, and
+both ends of a piece give it the same vector. A piece whose ends are in none is no line.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+import numpy as np
+from scipy import sparse
+from scipy.optimize import Bounds, LinearConstraint, milp
+
+from hyperspy_stereo.joint_fit.topology.meetings import Meeting
+
+TOLERANCE = 1e-6
+MAX_NODES = 2000  # of the branching; a limit of time would make results depend on the load
+
+
+def choose_meetings(meetings: Sequence[Meeting], log_odds: np.ndarray) -> list[Meeting]:
+    """Return consistent meetings, for the `log_odds` (pieces, K) of the vectors.
+
+    They are the likeliest ones, except in knots, where only some combinations are tried.
+    """
+    sizes = np.array([len(meeting.ends) for meeting in meetings])
+    columns = np.repeat(np.arange(len(meetings)), sizes)
+    pieces, sides = np.divmod([end for meeting in meetings for end in meeting.ends], 2)
+    vectors = np.array([vector for meeting in meetings for vector in meeting.vectors])
+    costs = np.array([meeting.cost for meeting in meetings])
+    costs -= np.bincount(columns, log_odds[pieces, vectors]) / 2
+
+    states = np.ravel_multi_index((pieces, vectors), log_odds.shape)
+    constraints = [
+        LinearConstraint(sparse.csc_matrix((1 - 2 * sides, (states, columns))), 0, 0),
+        LinearConstraint(sparse.csc_matrix((sides, (pieces, columns))), 0, 1),
+    ]
+    # The linear relaxation is whole but for a few knots. Branching only there is much faster.
+    relaxed = milp(costs, constraints=constraints, bounds=Bounds(0, 1))
+    if relaxed.x is None:  # choosing no meeting is always feasible
+        raise RuntimeError(f"The lines could not be linked, as HiGHS failed: {relaxed.message}")
+    chosen = relaxed.x
+    is_fraction = np.abs(chosen - chosen.round()) > TOLERANCE
+    if is_fraction.any():
+        is_undecided = np.isin(pieces, pieces[is_fraction[columns]])
+        is_allowed = (chosen > TOLERANCE) | ((np.bincount(columns, is_undecided) > 0) & (sizes < 3))
+        solve = partial(
+            milp, costs, constraints=constraints, integrality=1, bounds=Bounds(0, is_allowed)
+        )
+        chosen = solve(options={"node_limit": MAX_NODES}).x
+        if chosen is None:  # the limit came before any solution: the first one is taken
+            chosen = solve(options={"mip_rel_gap": np.inf}).x
+    return [meetings[number] for number in np.flatnonzero(chosen > 0.5).tolist()]

@@ -1,0 +1,118 @@
+"""The network of a series of images from its geometry, with vectors from their visibility."""
+
+from __future__ import annotations
+
+import operator
+import warnings
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.multiview.cameras import beam_directions
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.junctions.joining import join_lines
+from hyperspy_stereo.multiview.notes.orienting import Orientations
+from hyperspy_stereo.multiview.recorded import ImageSet
+from hyperspy_stereo.multiview.result.of_geometry import (
+    add_prediction,
+    network_of_geometry,
+    pose_images,
+)
+from hyperspy_stereo.multiview.validation import check_by_prediction
+from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
+from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.series.micrographs.record import (
+    describe_reflections,
+    note_microscope,
+    select_images,
+)
+from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+
+STAGE = "Checking the lines"
+# Relative standard deviations. The thickness is the less certain, the fewer lines span the foil.
+MIN_THICKNESS_ERROR = 0.08
+THICKNESS_ERROR_OF_ONE_LINE = 0.7
+LENGTH_ERROR = 0.16
+MIN_COVERAGE = 0.5  # fraction of the detected curves, below which a result warns
+TWIN_WARNING = (
+    "The notes fit the crystal and its twin about the zone axis alike, so that the indices of "
+    "vectors and planes may be the twin's. A reflection from a second zone decides, and so do "
+    "indices with the signs of the Kikuchi pattern."
+)
+
+
+def finish_geometry(
+    geometry: Geometry,
+    recorded: ImageSet,
+    orientations: Orientations,
+    crystal: Crystal,
+    record: dict[str, Any],
+) -> DislocationNetwork:
+    """Check a geometry, name its vectors, and return its network; the rest is of all images."""
+    if not geometry.lines:
+        raise ValueError(
+            "No line is found in more than one image. Check mode, holder_angles and holder_axis, "
+            "and that the images or their roi show dislocations."
+        )
+    images = [recorded.images[index] for index in geometry.images]
+    placed = choose_twin(geometry, orientations.select(geometry.notes_of))
+    to_foil = placed.crystal_to_foil if placed.n_reflections else None
+    has_known_poses = record["registered_by"] == "texture"
+    region = None if recorded.region.all() else recorded.region
+    modes = [image.mode for image in images]
+    name = partial(name_vectors, foils=placed.foils, modes=modes, crystal_to_foil=to_foil)
+    posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
+
+    of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
+    record = {
+        "min_probability": MIN_PROBABILITY,
+        **select_images(record, geometry.images, geometry.notes_of),
+        **describe_reflections(placed.foils, beam_directions(geometry.cameras)),
+        "coverage": geometry.coverage,
+        "thickness_error_nm": np.hypot(MIN_THICKNESS_ERROR, of_few_lines)
+        * posed.measure_thickness(),
+        "length_error": LENGTH_ERROR,
+    }
+
+    def build_network() -> DislocationNetwork:
+        joined, named, junctions = join_lines(geometry, name)
+        return network_of_geometry(joined, named, posed, images, record, junctions)
+
+    check = partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses)
+    steps: list[Callable[[], Any]] = [build_network, check]
+    network, prediction = in_threads(operator.call, steps)
+    add_prediction(network, posed, prediction)
+    note_microscope(network)
+    warn_of_foreign_lines(network)
+    _warn_of_doubts(geometry, placed)
+    return network
+
+
+def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
+    if geometry.coverage < MIN_COVERAGE:
+        warnings.warn(
+            f"Much of the network may be missing: it contains only {geometry.coverage:.0%} of the "
+            "lines that the images show. Compare it with the images in plot_scans(). A line gets "
+            "a depth only if two images show it, with a parallax across the line.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    if orientations.n_reflections < 2:
+        message = (
+            "The lines have no Burgers vectors: these need images under at least two reflections, "
+            "each with its pattern, or with its g and g_azimuth."
+        )
+        if orientations.n_reflections == 1:
+            message += " Directions and planes assume that the zone axis is at the middle tilt."
+        warnings.warn(message, ImageQualityWarning, stacklevel=3)
+        return
+    warn_of_one_zone([foil for foil in orientations.foils if foil is not None])
+    if orientations.open_rivals:
+        warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=3)

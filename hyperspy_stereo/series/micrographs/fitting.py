@@ -1,0 +1,263 @@
+"""A series of images from end to end: the geometry first, and then the contrast where it pays."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.joint_fit.images import fitting
+from hyperspy_stereo.joint_fit.images.area import Area, Optics, RegionError
+from hyperspy_stereo.joint_fit.images.detecting import Detection, detect_area
+from hyperspy_stereo.joint_fit.images.registering import Registration, register_images
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.multiview import reconstruction
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.orienting import Orientations
+from hyperspy_stereo.multiview.preparing import binning_for
+from hyperspy_stereo.multiview.reconstruction import detect_series, reconstruct_geometry
+from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.progress import stages
+from hyperspy_stereo.series.micrographs import by_contrast, by_geometry
+from hyperspy_stereo.series.micrographs.directions import DirectionFinder
+from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
+from hyperspy_stereo.series.micrographs.record import describe_images
+from hyperspy_stereo.series.reading.images import read_images
+from hyperspy_stereo.series.reading.modes import checked_modes
+from hyperspy_stereo.threads import one_blas_thread
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+# Up to these sizes the contrast fit takes a few minutes, and runs by default.
+MAX_REFINED_AREA_NM2 = 560.0**2
+MAX_REFINED_PX = 140_000  # binned pixels of all images together
+MAX_REFINED_IMAGES = 12
+
+
+def reconstruct_images(
+    signals: Sequence[Any],
+    crystal: Crystal,
+    settings: dict[str, Any],
+    min_probability: float | None,
+    show_progressbar: bool,
+    device: str | None,
+    thickness: float | None = None,
+    refine: bool | None = None,
+) -> DislocationNetwork:
+    """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
+    if refine:
+        _refuse_refining(
+            by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
+        )
+    recorded = read_images(signals, crystal, **settings)
+    record = describe_images(recorded, crystal)
+    if min_probability is not None:
+        record["min_probability"] = min_probability
+
+    detect = cache(partial(detect_series, recorded.images, recorded.region, device))
+    finder = DirectionFinder(recorded, crystal, detect)
+    is_wanted = _is_small(recorded.images, recorded.region) if refine is None else refine
+    names = [*reconstruction.STAGES, *(by_contrast.STAGES if is_wanted else []), by_geometry.STAGE]
+    with (
+        one_blas_thread(),
+        _adding_hints(recorded.hints),
+        stages(names, "Reconstructed", show_progressbar) as bar,
+    ):
+        directions = finder.find()
+        probe = recorded.convergence_angle
+        obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
+        if refine:
+            _refuse_refining(obstacle)
+        elif refine is not None:
+            obstacle = "refine=False was given"
+        elif not (obstacle or is_wanted):
+            obstacle = "it would take more than a few minutes"
+
+        attempt = place_series(finder, directions, thickness, bar.begin)
+        attempt.directions.warn()
+        record |= attempt.directions.describe()
+        job = _Job(recorded, attempt, crystal, record, thickness, device, bar.begin)
+        network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
+
+    assert network.series is not None
+    placed = series_record(network)["names"]
+    warn_if_mispredicted(network.series.prediction, placed)
+    if placed[0] != record["names"][0]:
+        message = f"The result is in the frame of {placed[0]}, as the first image is left out."
+        warnings.warn(message, CalibrationWarning, stacklevel=2)
+    _warn_of_new_indices(network, recorded.notes, crystal)
+    return network
+
+
+@contextmanager
+def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
+    """Append to a refusal what was noticed in the files and may explain it."""
+    try:
+        yield
+    except ValueError as refusal:
+        refusal.args = (" ".join([str(refusal), *hints]),)
+        raise
+
+
+def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
+    assert network.series is not None
+    record = series_record(network)
+    label = partial(plane_label, four=crystal.hexagonal)
+    images = zip(
+        record["names"], typed.g[record["notes_of"]], network.series.reflections, strict=True
+    )
+    changes = [
+        f"{label(used)} for {label(noted)} in {name}"
+        for name, noted, used in images
+        if noted.any() and used.any() and (noted != used).any()
+    ]
+    if changes:
+        message = (
+            "The indices of the result are not all yours: to fit one crystal, g is "
+            f"{', '.join(changes)}. Give a load or a direction in these indices."
+        )
+        warnings.warn(Doubt.NEW_INDICES.flag(message), CalibrationWarning, stacklevel=3)
+
+
+def _refuse_refining(obstacle: str) -> None:
+    if obstacle:
+        raise ValueError(
+            f"refine=True was given, but {obstacle}. {by_contrast.REQUIREMENTS} Without refine, "
+            "the lines come from their parallax, and the vectors from their visibility."
+        )
+
+
+def _is_small(images: Sequence[RecordedImage], region: np.ndarray) -> bool:
+    """Return whether the contrast under a mask of the first image is fitted in a few minutes."""
+    first = images[0]
+    n_pixels = np.count_nonzero(region & first.is_valid)
+    n_fitted = len(images) * n_pixels / binning_for(region.shape, first.step) ** 2
+    return bool(
+        n_pixels * first.step**2 <= MAX_REFINED_AREA_NM2
+        and n_fitted <= MAX_REFINED_PX
+        and len(images) <= MAX_REFINED_IMAGES
+    )
+
+
+@dataclass(frozen=True)
+class _Job:
+    """A series after the `attempt` to trace its lines; `begin` is told of each stage."""
+
+    recorded: ImageSet
+    attempt: Attempt
+    crystal: Crystal
+    record: dict[str, Any]
+    thickness: float | None
+    device: str | None
+    begin: Callable[[str], None]
+
+    @property
+    def orientations(self) -> Orientations:
+        """The crystal in each image."""
+        return self.attempt.directions.orientations
+
+    def accept_geometry(self) -> Geometry:
+        """Return the traced geometry, and give the warnings or the refusal that were held back."""
+        if not isinstance(self.attempt.outcome, Geometry):
+            raise self.attempt.outcome
+        for text, category in self.attempt.remarks.messages:
+            warnings.warn(text, category, stacklevel=3)
+        return self.attempt.outcome
+
+    def keep_geometry(
+        self, geometry: Geometry, reason: str, registered_by: str = "lines"
+    ) -> DislocationNetwork:
+        """Return the network of a geometry, whose contrast is not fitted for some reason."""
+        self.begin(by_geometry.STAGE)
+        record = self.record | {"why_unrefined": reason, "registered_by": registered_by}
+        return by_geometry.finish_geometry(
+            geometry, self.recorded, self.orientations, self.crystal, record
+        )
+
+    def refine(self) -> DislocationNetwork:
+        """Return the network of the contrast fit, or that of the geometry if the fit fails."""
+        # The texture may still place what the lines cannot, so that their verdict is held back.
+        geometry = self.attempt.outcome if isinstance(self.attempt.outcome, Geometry) else None
+        registration = None
+        try:
+            self.begin(by_contrast.STAGES[0])
+            registration, detections = self._register(geometry)
+            if registration is None:
+                raise fitting.UnexplainedError("too few images with a known g are placed")
+            self.begin(by_contrast.STAGES[1])
+            fit = fitting.fit_images(registration, detections, self.device, self.thickness)
+        except RegionError as error:
+            reason = f"{error.args[0]} shows too little of the roi"
+        except fitting.UnexplainedError as error:
+            reason = str(error)
+        else:
+            self._warn_of_placement(fit.area)
+            return by_contrast.finish_fit(fit, self.record)
+
+        if registration is not None and registration.has_face.any() and self._is_small_field:
+            self._warn_of_placement(registration.area)
+            by_contrast.warn_of_kept_geometry(reason)
+            return self.keep_geometry(self._trace_registered(registration), reason, "texture")
+        geometry = self.accept_geometry()
+        by_contrast.warn_of_kept_geometry(reason)
+        return self.keep_geometry(geometry, reason)
+
+    @property
+    def _is_small_field(self) -> bool:
+        """Whether the whole images may have too few lines to be placed by them."""
+        return _is_small(self.recorded.images, self.recorded.images[0].is_valid)
+
+    def _register(
+        self, geometry: Geometry | None
+    ) -> tuple[Registration | None, dict[int, Detection]]:
+        """Return the poses of the images with a known g, and the lines that each shows."""
+        recorded = self.recorded
+        assert recorded.convergence_angle is not None and recorded.collection_angle is not None
+        optics = Optics(recorded.beam_energy, recorded.convergence_angle, recorded.collection_angle)
+        whole = Area.of_images(recorded.images, self.orientations, recorded.region, optics)
+        has_g = self.orientations.has_g
+        indexed = np.flatnonzero(has_g)
+        as_noted = whole.select(indexed, indexed) if self._is_small_field else None
+
+        by_lines = None
+        if geometry is not None and has_g[geometry.notes_of].sum() >= 2:
+            is_fitted = has_g[geometry.notes_of]
+            area = whole.select(geometry.images[is_fitted], geometry.notes_of[is_fitted])
+            cameras = geometry.cameras_nm[is_fitted]
+            faces = geometry.faces.scaled(geometry.pixel_size)
+            if as_noted is None:
+                whole = area = area.crop(cameras, faces)
+            is_of_field = as_noted is None and not recorded.region.all()
+            by_lines = Registration(area, area.place(cameras, faces), is_of_field=is_of_field)
+        elif as_noted is None:
+            return None, {}
+        detections = detect_area(whole, self.device)
+        return register_images(by_lines, as_noted, detections, self.thickness), detections
+
+    def _trace_registered(self, registration: Registration) -> Geometry:
+        """Return the geometry of the finely binned images under the poses of their texture."""
+        area, placement, *_ = registration
+        placement = replace(placement, origins=placement.origins + area.corners)
+        geometry = reconstruct_geometry(
+            [self.recorded.images[index] for index in area.indices],
+            area.orientations.rotations,
+            area.orientations.groups,
+            self.recorded.region,
+            device=self.device,
+            cameras=placement.cameras,
+            faces=placement.slab,
+        )
+        return replace(geometry, images=area.indices, notes_of=area.notes_of)
+
+    def _warn_of_placement(self, area: Area) -> None:
+        by_contrast.warn_of_placement(area, self.record["names"], self.orientations.has_g.tolist())

@@ -1,0 +1,1 @@
+"""From the files, tables and patterns of a series to checked images and notes."""

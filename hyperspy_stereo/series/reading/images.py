@@ -1,0 +1,315 @@
+"""From the signals and the arguments of ``reconstruct_series`` to the images that are fitted."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import combinations
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
+from hyperspy_stereo.image.fingerprint import image_fingerprint
+from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
+from hyperspy_stereo.multiview import preparing
+from hyperspy_stereo.multiview.notes.notes import Notes, list_missing, one_per_image
+from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.series.reading import conditions, modes
+from hyperspy_stereo.series.reading.holder_angles import HolderAngles, complete_holder_angles
+from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
+from hyperspy_stereo.series.reading.pixels import (
+    check_kind,
+    fingerprint_of,
+    has_pixel_size,
+    image_of,
+    is_image,
+    pixel_size_of,
+)
+from hyperspy_stereo.series.reading.region import (
+    check_size,
+    region_of,
+    warn_of_unusual_sizes,
+)
+from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
+from hyperspy_stereo.series.reading.tags import read_scan_rotation
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+    from hyperspy_stereo.crystal.structure import Crystal
+
+__all__ = ["fingerprint_of", "image_of", "is_image", "read_images"]
+
+MIN_SPECIMEN_FRACTION = 0.1  # of an image
+MAX_IMAGES = 60
+HOLE_SEARCH_SIDE_PX = 256
+BATCH_IMAGES = 4  # that are in memory at their full size
+
+
+def read_images(
+    signals: Sequence[Signal2D],
+    crystal: Crystal,
+    convergence_angle: float | None,
+    collection_angle: float | None,
+    g: Any,
+    zone_axis: Any,
+    g_azimuth: Any,
+    holder_angles: Any,
+    holder_axis: Any,
+    roi: Any,
+    mode: Any = None,
+    patterns: Any = None,
+    pattern_rotation: float | None = None,
+) -> ImageSet:
+    """Check, bin and mask the images or 4D scans of a series, and complete their notes.
+
+    Typed values win over those of the files. No signal is changed, and no pixel is read before all
+    metadata and notes have been accepted.
+    """
+    signals = list(signals)
+    if len(signals) < 2:
+        raise ValueError(
+            f"A series has two or more images, and this one has {len(signals)}. Six are best: "
+            "three reflections at two tilts each."
+        )
+    if len(signals) > MAX_IMAGES:
+        raise ValueError(
+            f"A series has at most {MAX_IMAGES} images, and this one has {len(signals)}. Small "
+            f"steps of tilt add little: give images[::{-(-len(signals) // MAX_IMAGES)}], with "
+            "their notes."
+        )
+    names = name_images(signals)
+    for signal, name in zip(signals, names, strict=True):
+        check_kind(signal, name)
+    holder = complete_holder_angles(signals, names, holder_angles)
+    has_patterns = patterns is not None
+    refuse_missing(signals, holder, g, g_azimuth, has_patterns)
+    if holder.is_doubtful:
+        warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
+    if has_patterns or g is not None:
+        warn_of_unusual_cell(crystal)
+    pattern_rotation = _checked_pattern_rotation(pattern_rotation, has_patterns)
+
+    pixel_sizes = []
+    for signal, name in zip(signals, names, strict=True):
+        with prefix_refusals(name):
+            pixel_sizes.append(pixel_size_of(signal))
+            check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
+    size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes)
+    typed_modes = modes.checked_modes(mode, len(signals))
+    energy = conditions.common_energy(signals, names)
+    convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
+    collection = conditions.checked_collection_angle(collection_angle, convergence)
+    notes = Notes.checked(
+        names, crystal, g, zone_axis, g_azimuth, holder.angles, holder_axis, has_patterns
+    )
+    if has_patterns:
+        _warn_of_unused_arrows(names, g_azimuth)
+
+    # Files are read one after the other, and scans have threads of their own.
+    detector_radius = collection / convergence if collection and convergence else 1.0
+    images: list[RecordedImage] = []
+    for first in range(0, len(signals), BATCH_IMAGES):
+        batch = range(first, min(first + BATCH_IMAGES, len(signals)))
+        images += _read_batch(signals, names, batch, detector_radius)
+    _refuse_copies(images)
+    chosen, mode_sources = modes.choose_modes(signals, images, typed_modes, convergence is not None)
+    images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
+    images = in_threads(_mask_holes, images)
+
+    rotations, rotation_hints = find_image_rotations(signals, images, notes.stereo_angles)
+    images = [rotate_back(*each) for each in zip(images, rotations, strict=True)]
+    notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
+    indexing = None
+    if has_patterns:
+        known = notes.holder_angles, chosen, notes.g, energy
+        indexing = index_for_images(patterns, crystal, names, *known).indexing
+
+    record = {
+        "mode": chosen,
+        "mode_source": mode_sources,
+        "beam_energy": energy,
+        "convergence_angle": convergence,
+        "convergence_angle_source": "file" if convergence_angle is None else "given",
+        "collection_angle": collection,
+        "collection_angle_source": "assumed" if collection_angle is None else "given",
+        "holder_angles": notes.holder_angles.tolist(),
+        "holder_angles_source": holder.sources,
+        "scan_rotation": read_scan_rotation(signals[0]),
+        "image_rotation": rotations.tolist(),
+        "pixel_size_nm": pixel_sizes,
+        "binning": [image.binning for image in images],
+        "masked_fraction": [round(1 - float(image.is_valid.mean()), 4) for image in images],
+        "is_summed_scan": [not is_image(signal) for signal in signals],
+        "roi": None if roi is None else repr(roi),
+    }
+    for angle in ("convergence_angle", "collection_angle"):
+        if record[angle] is None:
+            del record[f"{angle}_source"]
+    region = region_of(roi, signals[0], images[0])
+    hints = [*holder.hints, *size_hints, *rotation_hints]
+    return ImageSet(
+        images,
+        notes,
+        energy,
+        convergence,
+        collection,
+        region,
+        record,
+        indexing,
+        pattern_rotation,
+        hints,
+    )
+
+
+def name_images(signals: Sequence[Any]) -> list[str]:
+    """Return what messages call each image."""
+    return [
+        name_image(index, sources_of(signal) if hasattr(signal, "axes_manager") else [])
+        for index, signal in enumerate(signals)
+    ]
+
+
+def refuse_missing(
+    signals: Sequence[Signal2D], holder: HolderAngles, g: Any, g_azimuth: Any, has_patterns: bool
+) -> None:
+    """Name all that neither the files nor the notes state in one ValueError."""
+    names = name_images(signals)
+    missing = list_missing(names, g, g_azimuth, holder.angles, has_patterns)
+    remarks = []
+    if missing:
+        remarks.append(
+            "In a table of notes, the angles are the columns 'alpha', 'beta' and 'g azimuth'."
+        )
+    if None in holder.angles:
+        remarks += holder.hints
+    if any(lacks_size := [not has_pixel_size(signal) for signal in signals]):
+        axes = "signal_axes" if is_image(signals[lacks_size.index(True)]) else "navigation_axes"
+        missing.append(
+            f"the pixel size of {list_images(names, lacks_size)} in nm: by the column 'pixel "
+            f"""size', by --pixel, or by s.axes_manager.{axes}.set(scale=..., units="nm")"""
+        )
+    if not any(map(conditions.has_energy, signals)):
+        missing.append(
+            "the energy of the electrons in keV: by the column 'energy', by --beam-energy, or by "
+            f's.metadata.set_item("{scan_state.BEAM_ENERGY}", ...)'
+        )
+    if missing:
+        request = "The files and the notes of the images are incomplete. Give"
+        raise ValueError("\n".join([request, *(f"- {phrase}" for phrase in missing), *remarks]))
+
+
+def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float | None:
+    if typed is None:
+        return None
+    if not has_patterns:
+        raise ValueError(
+            f"pattern_rotation={typed!r} was given without patterns. Give them too, or leave it "
+            "out: a g_azimuth is a direction in the image."
+        )
+    return checks.real_number(typed, "pattern_rotation", "degrees")
+
+
+def _warn_of_unused_arrows(names: Sequence[str], g_azimuth: Any) -> None:
+    has_arrow = [each is not None for each in one_per_image(g_azimuth, "g_azimuth", len(names))]
+    if any(has_arrow):
+        warnings.warn(
+            f"The g_azimuth of {list_images(names, has_arrow)} is not used, as the patterns give "
+            "the directions of g, and pattern_rotation their sign. To use the noted directions, "
+            "leave the patterns out.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+
+
+def _with_contrast(image: np.ndarray) -> np.ndarray:
+    values = image[np.isfinite(image)]
+    if values.size == 0 or values.min() == values.max():
+        raise ValueError("It has one value everywhere. Was the beam blanked? Leave it out.")
+    return image
+
+
+def _read_batch(
+    signals: list[Signal2D], names: list[str], batch: range, detector_radius: float
+) -> list[RecordedImage]:
+    """Return some of the images of a series, binned and with their drawings masked."""
+    partners = {index: _find_partner(signals, index) for index in batch}
+    originals: dict[int | None, np.ndarray] = {}
+    for index in [*batch, *partners.values()]:
+        if index is not None and index not in originals:
+            with prefix_refusals(names[index]):
+                originals[index] = _with_contrast(image_of(signals[index], detector_radius))
+
+    def prepare(index: int) -> RecordedImage:
+        partner = originals.get(partners[index])
+        with prefix_refusals(names[index]):
+            return _recorded(signals[index], names[index], originals[index], partner)
+
+    return in_threads(prepare, batch)
+
+
+def _find_partner(signals: list[Signal2D], index: int) -> int | None:
+    """Return the index of another image of the same shape, which would bear the same text."""
+    for other, signal in enumerate(signals):
+        if other != index and is_image(signal) and signal.data.shape == signals[index].data.shape:
+            return other
+    return None
+
+
+def _refuse_copies(images: list[RecordedImage]) -> None:
+    for one, other in combinations(images, 2):
+        if one.fingerprint != other.fingerprint or one.binning != other.binning:
+            continue
+        is_valid = one.is_valid & other.is_valid
+        if np.array_equal(one.intensity[is_valid], other.intensity[is_valid]):
+            raise ValueError(
+                f"{one.name} and {other.name} are the same image. Check the names of the files."
+            )
+
+
+def _mask_holes(image: RecordedImage) -> RecordedImage:
+    """Mask the vacuum of a bright-field image; in dark field, the foil may be just as black."""
+    if not has_dark_lines(image.mode):
+        return image
+    shape = image.intensity.shape
+    binning = max(preparing.binning_for(shape, image.step), min(shape) // HOLE_SEARCH_SIDE_PX)
+    is_hole = preparing.find_holes(preparing.binned(image.intensity, binning))
+    if not is_hole.any():
+        return image
+    is_hole = preparing.unbinned(is_hole, binning, shape)
+    intensity, is_valid = preparing.bin_and_mask(image.intensity, is_hole | ~image.is_valid, 1)
+    return replace(image, intensity=intensity, is_valid=is_valid)
+
+
+def _recorded(
+    signal: Signal2D, name: str, original: np.ndarray, partner: np.ndarray | None
+) -> RecordedImage:
+    is_drawn = np.zeros(original.shape, bool)
+    if is_image(signal):
+        is_drawn = preparing.find_drawings(original, partner)
+    pixel_size = pixel_size_of(signal)
+    binning = preparing.fine_binning_for(original.shape, pixel_size)
+    intensity, is_valid = preparing.bin_and_mask(original, is_drawn, binning)
+    if is_valid.mean() < MIN_SPECIMEN_FRACTION:
+        raise ValueError(
+            f"Only {is_valid.mean():.0%} of it show the specimen, beside drawings and blank areas. "
+            "Give the image as the microscope recorded it."
+        )
+    height, width = original.shape
+    return RecordedImage(
+        name,
+        intensity,
+        is_valid,
+        pixel_size * binning,
+        binning,
+        (height, width),
+        image_fingerprint(original),
+        sources_of(signal),
+    )

@@ -1,0 +1,164 @@
+"""The signals and the arguments of a series, from its table of notes."""
+
+from __future__ import annotations
+
+import math
+import os
+import warnings
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from hyperspy.signals import BaseSignal, Signal2D
+
+from hyperspy_stereo.files.axes import set_step
+from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.series.reading import tags
+from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
+from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
+from hyperspy_stereo.series.reading.logbook.opening import is_stack, open_pattern, open_recording
+from hyperspy_stereo.series.reading.modes import checked_modes
+from hyperspy_stereo.series.reading.pixels import image_axes
+from hyperspy_stereo.series.reading.sheets.notes_files import (
+    check_files,
+    find_notes,
+    find_rows,
+    is_folder,
+    is_table,
+)
+from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
+from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
+from hyperspy_stereo.signals.steps.tilting.stage import read_number
+from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
+
+
+def open_series(
+    sources: Any, notes: Any, given: Mapping[str, Any]
+) -> tuple[list[Any], dict[str, Any]]:
+    """Return the signals of ``reconstruct_series``, and its arguments completed by the notes."""
+    sources, rows = _pair_with_rows(sources, notes)
+    modes = checked_modes(given.get("mode"), len(rows))
+    is_for_all = isinstance(given.get("mode"), str)
+    rows = [
+        replace(row, mode=(row.mode or mode) if is_for_all else (mode or row.mode))
+        for row, mode in zip(rows, modes, strict=True)
+    ]
+    signals = [open_row(source, row) for source, row in zip(sources, rows, strict=True)]
+    arguments = dict(given)
+    for name, values in list_arguments(rows).items():
+        if arguments.get(name) is None or name == "mode":
+            arguments[name] = values
+    return signals, arguments
+
+
+def open_images(sources: Any) -> list[Any]:
+    """Return the signals of a series once more, from their list, their folder or their table."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", RecordedWarning)  # the series has given them
+        return [open_row(*each) for each in zip(*_pair_with_rows(sources, None), strict=True)]
+
+
+def open_row(source: Any, row: NotesRow, scan_shape: Sequence[int] | None = None) -> Any:
+    """Return the image or the scan of a row with its calibrations; a given signal is unchanged."""
+    signal = open_recording(source, row.detector, row.frame, row.mode, scan_shape)
+    cells = {
+        BEAM_ENERGY: row.beam_energy,
+        CONVERGENCE_ANGLE: row.convergence_angle,
+        tags.NOTED_SCAN_ROTATION: row.scan_rotation,
+        tags.NOTED_IMAGE_ROTATION: row.image_rotation,
+    }
+    metadata = {key: value for key, value in cells.items() if value is not None}
+    if not isinstance(signal, Signal2D) or (row.pixel is None and not metadata):
+        return signal
+
+    name = next(iter(sources_of(signal)), row.place)
+    for stated, typed, unit in (
+        (read_number(signal, BEAM_ENERGY), row.beam_energy, "keV"),
+        (tags.read_convergence_angle(signal), row.convergence_angle, "mrad"),
+    ):
+        if stated and typed and not math.isclose(stated, typed, rel_tol=ENERGY_TOLERANCE):
+            warnings.warn(
+                f"{name} states {stated:g} {unit}, and the given {typed:g} {unit} are used.",
+                CalibrationWarning,
+                stacklevel=2,
+            )
+    signal = signal._deepcopy_with_new_data(signal.data)
+    for key, value in metadata.items():
+        signal.metadata.set_item(key, value)
+    if row.pixel is not None:
+        set_step(image_axes(signal), row.pixel, name)
+    return signal
+
+
+def list_arguments(rows: Sequence[NotesRow]) -> dict[str, Any]:
+    """Return the arguments of ``reconstruct_series`` whose columns are not empty."""
+    patterns = {path: open_pattern(path) for path in {row.pattern for row in rows}}
+    tilts = [(row.alpha, row.beta) for row in rows]
+    columns: dict[str, list[Any]] = {
+        "g": [row.g for row in rows],
+        "zone_axis": [row.zone_axis for row in rows],
+        "g_azimuth": [row.g_azimuth for row in rows],
+        "holder_angles": tilts if set(tilts) != {(None, None)} else [],
+        "mode": [row.mode for row in rows],
+        "patterns": [patterns[row.pattern] for row in rows],
+    }
+    return {name: cells for name, cells in columns.items() if any(c is not None for c in cells)}
+
+
+def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]]:
+    """Return the file or the signal of each recording, and its row; that may be empty."""
+    if notes is None and is_table(sources):
+        return _pair_with_rows(None, sources)
+    if is_folder(sources) or (sources is None and notes is not None):
+        rows = _read_rows(None if sources is None else Path(sources), notes)
+        return [row.file for row in rows], rows
+    if isinstance(sources, str | os.PathLike) and not Path(sources).suffix:
+        raise FileNotFoundError(
+            f"There is no folder {Path(sources).absolute()}. Give the folder of the images, their "
+            "table of notes, or a list of their files."
+        )
+    if notes is not None and is_stack(sources):
+        sources = [sources.inav[index] for index in range(sources.axes_manager.navigation_size)]
+    if sources is None or isinstance(sources, str | os.PathLike | BaseSignal):
+        is_path = isinstance(sources, str | os.PathLike)
+        raise TypeError(
+            f"scans is one {type(sources).__name__}{', and no folder' if is_path else ''}: give a "
+            "list of two or more scans or images, such as [load(name) for name in names], or their "
+            'folder, or notes="notes.csv". For one scan, call s.reconstruct().'
+        )
+    sources = list(sources)
+    if notes is None:
+        return sources, [NotesRow("")] * len(sources)
+    return sources, find_rows([_file_of(source) for source in sources], read_notes_table(notes))
+
+
+def _read_rows(folder: Path | None, notes: Any) -> list[NotesRow]:
+    """Return the rows of a table, of the table in a folder, or else of the folder's files."""
+    if folder is None or notes is not None or (notes := find_notes(folder)):
+        rows = read_notes_table(notes, folder)
+        check_files(rows)
+        return rows
+    rows = [NotesRow(row.place, row.file, pattern=row.pattern) for row in draft_notes(folder)]
+    listed = [row.place + (f" with {row.pattern.name}" if row.pattern else "") for row in rows]
+    warnings.warn(
+        f"{folder} has no notes.csv, so all its images are taken: {', '.join(listed)}. For a table "
+        f'that you can change, run: hyperspy-stereo series "{folder}"',
+        CalibrationWarning,
+        stacklevel=2,
+    )
+    return rows
+
+
+def _file_of(source: Any) -> Path | None:
+    """Return the file from which a signal, or the signals of several detectors, were loaded."""
+    if isinstance(source, str | os.PathLike):
+        return Path(source)
+    if isinstance(source, list) and source:
+        return _file_of(source[0])
+    if not isinstance(source, BaseSignal):
+        return None
+    loaded = source.tmp_parameters
+    if loaded.has_item("extension"):  # the metadata of a converted file name its original
+        return Path(loaded.folder, f"{loaded.filename}.{loaded.extension.lstrip('.')}")
+    return next(map(Path, sources_of(source)), None)

@@ -1,0 +1,65 @@
+"""The holder's axis and the rotation of the patterns, taken over from an earlier series."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
+from hyperspy_stereo.series.reading.tags import read_scan_rotation
+from hyperspy_stereo.signals.loading import load
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+
+def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments that an earlier result has settled, unless they are `given` anew."""
+    network = load(Path(earlier)) if isinstance(earlier, str | os.PathLike) else earlier
+    record = series_record(network) if isinstance(network, DislocationNetwork) else {}
+    # A direction that was only fitted is open by 180°, and must not pass for a known one.
+    if "open" not in record or len(record["open"]) > 0:
+        raise ValueError(
+            "microscope must be the result of images that were reconstructed with a holder_axis, "
+            "and with a pattern_rotation if they had patterns; or its .npz file. See 'The mirror "
+            "image and the sign of g' in the manual."
+        )
+    axis = record["holder_axis"]
+    settled = {"holder_axis": (axis, axis + 90 * record["beta_sign"])}
+    if given["patterns"] is not None and "pattern_rotation" in record:
+        settled["pattern_rotation"] = record["pattern_rotation"]
+    reused = {name: value for name, value in settled.items() if given[name] is None}
+    if reused:
+        _check_scan_rotation(record, read_scan_rotation(first), list(reused))
+    if "pattern_rotation" in reused and record.get("are_patterns_flipped"):
+        warnings.warn(
+            "The patterns of the earlier series were mirrored against its images. Only tilts about "
+            "two axes show that again. With one axis, reverse the rows of each pattern first.",
+            CalibrationWarning,
+            stacklevel=2,
+        )
+    return reused
+
+
+def _check_scan_rotation(record: dict[str, Any], present: float | None, names: list[str]) -> None:
+    earlier = record.get("scan_rotation")
+    values = " and ".join(f"{name}={record[name]:.0f}" for name in names)
+    if relative_rotations([earlier, present]).any():
+        raise ValueError(
+            f"The microscope was calibrated at a scan rotation of {earlier:.4g}°, with {values}, "
+            f"and the first image has {present:.4g}°. Add the degrees by which that change rotates "
+            f"the specimen clockwise in the image, and give {' and '.join(names)} instead."
+        )
+    if (earlier is None) != (present is None):
+        warnings.warn(
+            f"The earlier series gives {values}, but only one of the two series states a scan "
+            "rotation. That holds only for the same camera, or the same rotation of the scan.",
+            CalibrationWarning,
+            stacklevel=3,
+        )

@@ -1,0 +1,149 @@
+"""The one image that is meant, of a file with several detectors or frames."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from hyperspy.signals import BaseSignal, Signal2D
+
+from hyperspy_stereo.cluster import choose_reading_scheduler
+from hyperspy_stereo.files.axes import restore_pixel_sizes
+from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.provenance import name_sources, sources_of
+from hyperspy_stereo.series.reading.logbook.frames import average_frames
+from hyperspy_stereo.series.reading.modes import read_possible_modes
+from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+
+def open_recording(
+    source: Any,
+    detector: str | None = None,
+    frame: int | None = None,
+    mode: str | None = None,
+    scan_shape: Sequence[int] | None = None,
+) -> Any:
+    """Return the image or the scan in a file, or in whatever ``hs.load`` has made of a file.
+
+    A `frame` counts from 1. Anything else is returned as it is, for the series to refuse.
+    """
+    if isinstance(source, str | os.PathLike):
+        source = load_data_sets(Path(source), scan_shape)
+    if isinstance(source, list) and source and all(isinstance(s, BaseSignal) for s in source):
+        source = _choose_data_set(source, detector, mode)
+    return _choose_frame(source, frame) if is_stack(source) else source
+
+
+def open_pattern(source: Any) -> Any:
+    """Return the diffraction pattern in a file; its frames are averaged."""
+    if isinstance(source, str | os.PathLike):
+        data_sets = load_data_sets(Path(source))
+        if len(data_sets) > 1:
+            raise ValueError(
+                f"{Path(source).name} contains {len(data_sets)} images, and is given as a pattern. "
+                "Save the pattern in a file of its own."
+            )
+        source = data_sets[0]
+    return source.mean() if is_stack(source) else source
+
+
+def load_data_sets(path: Path, scan_shape: Sequence[int] | None = None) -> list[Signal2D]:
+    """Return all images, stacks and scans of a file, without its spectra and Fourier transforms."""
+    try:
+        data_sets = [load(path, navigation_shape=scan_shape)]
+    except SeveralDataSetsError as several:
+        data_sets = several.signals
+        for signal in data_sets:
+            restore_pixel_sizes(signal)
+    data_sets = [signal for signal in data_sets if isinstance(signal, Signal2D)]
+    if not data_sets:
+        raise ValueError(f"{path.name} contains no image and no scan: give a microscope's file.")
+    if path.exists():  # a name with wildcards has its sources already
+        for signal in data_sets:
+            name_sources(signal, [path])
+    return data_sets
+
+
+def is_stack(signal: Any) -> bool:
+    """Return whether a signal is a row of frames, and not one of a 4D camera's patterns."""
+    if not isinstance(signal, Signal2D) or signal.metadata.Signal.signal_type == SCAN_TYPE:
+        return False
+    return signal.axes_manager.navigation_dimension == 1
+
+
+def name_detector(signal: Signal2D) -> str:
+    """Return what a file calls one of its images."""
+    return str(signal.metadata.get_item("General.title", "")).strip()
+
+
+def find_default_detector(images: Sequence[Signal2D], mode: str | None = None) -> Signal2D | None:
+    """Return the only image whose name suits a mode, by default bright field; else None."""
+    is_bright_field = mode is None or has_dark_lines(mode)
+    suitable = [
+        image
+        for image in images
+        if set(map(has_dark_lines, read_possible_modes(image))) == {is_bright_field}
+    ]
+    return suitable[0] if len(suitable) == 1 else None
+
+
+def _choose_data_set(signals: list[Any], detector: str | None, mode: str | None) -> Any:
+    images = [signal for signal in signals if isinstance(signal, Signal2D)] or signals
+    if len(images) == 1:
+        return images[0]
+    names = [name_detector(image) for image in images]
+    if detector is not None:
+        named = [image for image in images if name_detector(image).lower() == detector.lower()]
+        if len(named) == 1:
+            return named[0]
+        if detector.isdecimal() and 1 <= int(detector) <= len(images):
+            return images[int(detector) - 1]
+    elif (default := find_default_detector(images, mode)) is not None:
+        warnings.warn(
+            f"Of the images {', '.join(sorted(names))} in a file, {name_detector(default)} is "
+            "used. The column 'detector' of the notes chooses another.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+        return default
+    listed = ", ".join(f"{number}: {name}" for number, name in enumerate(names, 1))
+    raise ValueError(
+        f"{_name_file(images[0])} contains several images ({listed}). Give the name or the number "
+        f"of one in the column 'detector' of the notes{f', not {detector!r}' if detector else ''}."
+    )
+
+
+def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
+    count = stack.axes_manager.navigation_size
+    if frame is not None and not 1 <= frame <= count:
+        raise ValueError(
+            f"{_name_file(stack)} has the frames 1 to {count}; the column 'frame' has {frame}."
+        )
+    image = stack.inav[(frame or 1) - 1]
+    if frame is not None or count == 1:
+        return image
+    mean = None if stack.data.dtype.names else average_frames(stack.data)
+    if mean is None:
+        raise ValueError(
+            f"{_name_file(stack)} has {count} frames that differ, as in a tilt series. Give each "
+            "frame a row of the notes, with its number in the column 'frame'. In Python, one frame "
+            "is s.inav[0]."
+        )
+    warnings.warn(
+        f"The {count} frames of a file are aligned and averaged. The column 'frame' of the notes "
+        "chooses a single one.",
+        ImageQualityWarning,
+        stacklevel=3,
+    )
+    if image._lazy:
+        image.compute(show_progressbar=False, scheduler=choose_reading_scheduler(image.data))
+    image.data = mean
+    return image
+
+
+def _name_file(signal: Signal2D) -> str:
+    return next(iter(sources_of(signal)), repr(signal))

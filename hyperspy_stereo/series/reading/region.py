@@ -1,0 +1,130 @@
+"""The size of the images, and the part of the first that a region of interest chooses."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from hyperspy import roi as rois
+from skimage.measure import points_in_poly
+
+from hyperspy_stereo.lines.series.names import list_images
+from hyperspy_stereo.multiview.preparing import binning_for
+from hyperspy_stereo.series.reading.pixels import image_axes
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+    from hyperspy_stereo.multiview.recorded import RecordedImage
+
+MIN_REGION_PX = 16**2  # pixels, binned as for the contrast fit
+MAX_FIELD_NM = 6000.0  # along either side of what is reconstructed
+MAX_SIDE_PX = 8192
+MIN_FIELD_NM = 10.0  # above the largest field, if its µm are taken for nm
+# Beyond these, Å and nm may have been confused.
+MIN_PLAUSIBLE_FIELD_NM = 60.0
+MAX_PLAUSIBLE_PIXEL_NM = 12.0
+MAX_FIELD_RATIO = 5.0  # between an image and the median of its series
+CHECK_UNIT = "Check the unit of the pixel size; the column 'pixel size' of the notes replaces it."
+N_EXTENT_SAMPLES = 256  # along each side of an image
+
+
+def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) -> None:
+    """Refuse an image or a region of an impossible size, by its axes; the pixel size is in nm."""
+    axes = image_axes(signal)
+    sides = np.array([axis.size for axis in axes])
+    if sides.max() > MAX_SIDE_PX:
+        raise ValueError(
+            f"It has {sides[0]} x {sides[1]} pixels, and the limit is {MAX_SIDE_PX} on a side. Bin "
+            "it with s.rebin(scale=(2, 2)), or cut it with s.isig[...] or a roi of hs.roi."
+        )
+    if pixel_size * sides.max() < MIN_FIELD_NM:
+        raise ValueError(
+            f"With a pixel size of {pixel_size:.3g} nm, it spans only "
+            f"{pixel_size * sides.max():.3g} nm. {CHECK_UNIT}"
+        )
+    if roi is not None and not is_first:
+        return
+    extent = pixel_size * sides
+    if roi is not None:
+        samples = [np.linspace(axis.low_value, axis.high_value, N_EXTENT_SAMPLES) for axis in axes]
+        is_inside = roi_contains(roi, *np.meshgrid(*samples))
+        extent *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
+    if extent.max() > MAX_FIELD_NM:
+        width, height = extent / 1000
+        raise ValueError(
+            f"{'It' if roi is None else 'Its roi'} spans {width:.3g} x {height:.3g} µm, and the "
+            f"limit is {MAX_FIELD_NM / 1000:g} µm on a side. Check the pixel size of "
+            f"{pixel_size:.3g} nm and its unit, or choose a part of the first image with "
+            "roi=hs.roi.RectangularROI(left, top, right, bottom)."
+        )
+
+
+def warn_of_unusual_sizes(
+    signals: Sequence[Signal2D], names: Sequence[str], pixel_sizes: Sequence[float]
+) -> list[str]:
+    """Warn of pixel sizes in nm that may be in another unit, and return the warnings."""
+    sizes = np.array(pixel_sizes)
+    fields = sizes * [max(axis.size for axis in image_axes(signal)) for signal in signals]
+    doubts = {
+        "is too coarse to show dislocations": sizes > MAX_PLAUSIBLE_PIXEL_NM,
+        "makes the field narrower than a foil is thick": fields < MIN_PLAUSIBLE_FIELD_NM,
+        "gives another field than the other images have": (
+            np.abs(np.log(fields / np.median(fields))) > np.log(MAX_FIELD_RATIO)
+        ),
+    }
+    messages = [
+        f"The pixel size of {list_images(names, is_meant)}, {sizes[is_meant][0]:.3g} nm, {doubt}. "
+        f"{CHECK_UNIT}"
+        for doubt, is_meant in doubts.items()
+        if is_meant.any()
+    ]
+    for message in messages:
+        warnings.warn(message, CalibrationWarning, stacklevel=4)
+    return messages
+
+
+def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:
+    """Return the mask of the binned pixels whose centres are in a region; all without one."""
+    height, width = image.intensity.shape
+    if roi is None:
+        return np.ones((height, width), bool)
+    x_axis, y_axis = image_axes(signal)
+    rows, columns = (np.indices((height, width)) + 0.5) * image.binning - 0.5
+    x = x_axis.offset + x_axis.scale * columns
+    y = y_axis.offset + y_axis.scale * rows
+    region = roi_contains(roi, x, y)
+    count = np.count_nonzero(region & image.is_valid)
+    count //= binning_for(region.shape, image.step) ** 2
+    if count < MIN_REGION_PX:
+        raise ValueError(
+            f"roi={roi!r} contains {count} binned pixels of the specimen in {image.name}, and "
+            f"{MIN_REGION_PX} are needed. Give it in the units of that image: x runs from "
+            f"{x.min():.4g} to {x.max():.4g} {x_axis.units}, and y from {y.min():.4g} to "
+            f"{y.max():.4g}."
+        )
+    return region
+
+
+def roi_contains(roi: Any, x: np.ndarray, y: np.ndarray) -> np.ndarray:
+    """Return which positions are in a region of interest, in its own units."""
+    if not isinstance(roi, rois.RectangularROI | rois.CircleROI | rois.PolygonROI):
+        raise TypeError(
+            f"roi is a {type(roi).__name__}: give a RectangularROI, a CircleROI or a PolygonROI of "
+            "hs.roi, in the units of the first image."
+        )
+    if not roi.is_valid():
+        raise ValueError(
+            f"roi={roi!r} has no extent yet. Give its coordinates, or draw it on the first image "
+            "with roi.add_widget(image)."
+        )
+    if isinstance(roi, rois.RectangularROI):
+        return (roi.left <= x) & (x < roi.right) & (roi.top <= y) & (y < roi.bottom)
+    if isinstance(roi, rois.CircleROI):
+        distance = np.hypot(x - roi.cx, y - roi.cy)
+        return (roi.r_inner <= distance) & (distance <= roi.r)
+    points = np.column_stack([x.ravel(), y.ravel()])
+    return points_in_poly(points, np.array(roi.vertices, float)).reshape(x.shape)

@@ -1,1 +1,0 @@
-"""Several scans of one area: their common calibration, and their one network."""

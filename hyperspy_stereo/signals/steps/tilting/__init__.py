@@ -1,0 +1,1 @@
+"""The stage of the microscope: the tilts that a file states, and those to go to next."""
