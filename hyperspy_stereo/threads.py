@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
+from contextvars import copy_context
 from functools import cache
 from threading import Lock, get_ident
 from typing import Any, Generic, TypeVar
@@ -79,7 +80,7 @@ class _Team(Generic[Item, Result]):
         with _lock:
             taken = self._waiting.popleft() if self._waiting else None
             if self._waiting and len(_busy) < self._n_cores:
-                self._helpers.append(self._pool.submit(self._help))
+                self._helpers.append(self._pool.submit(copy_context().run, self._help))
             return taken
 
     def _help(self) -> None:

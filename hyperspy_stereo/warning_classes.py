@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import warnings
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
@@ -14,6 +16,7 @@ WARNINGS, DOUBTS = "Stereo.Warnings", "Stereo.Doubts"
 
 # dask hands the context on to its threads, and jobs that run side by side have one each.
 _open_logs: ContextVar[tuple[weakref.ref[WarningLog], ...]] = ContextVar("logs", default=())
+_is_deferring: ContextVar[bool] = ContextVar("is_deferring", default=False)
 
 
 class WarningLog:
@@ -54,6 +57,31 @@ class WarningLog:
         elif hasattr(result, "metadata"):
             write_warnings(result, step, [*_by_step(result.metadata).get(step, []), *self.messages])
         return result
+
+
+class _MatchesDeferred(type):
+    def __subclasscheck__(cls, category: type) -> bool:
+        return _is_deferring.get() and issubclass(category, RecordedWarning)
+
+
+class _DeferredWarning(Warning, metaclass=_MatchesDeferred):
+    """The category of a filter that matches only within `defer_warnings`."""
+
+
+@contextmanager
+def defer_warnings() -> Iterator[WarningLog]:
+    """Send this package's warnings of a block to one log, and neither show nor record them.
+
+    Unlike ``warnings.catch_warnings``, this leaves the warnings of other threads alone.
+    """
+    warnings.simplefilter("ignore", _DeferredWarning)
+    outer_logs = _open_logs.set(())
+    outer_state = _is_deferring.set(True)
+    try:
+        yield WarningLog()
+    finally:
+        _is_deferring.reset(outer_state)
+        _open_logs.reset(outer_logs)
 
 
 def warnings_of(source: Any) -> list[str]:

@@ -181,22 +181,30 @@ def _checked(placement: Placement | None, names: list[str], needs_first: bool) -
             f"{names[0]}, on which the roi is drawn, cannot be placed among the other images. "
             f"Begin with another image, or choose a larger roi. {PLACEMENT_ADVICE}"
         )
+    missing = np.setdiff1d(np.arange(len(names)), placement.views)
+    warn_of_placement(names, missing, placement.views, placement.notes_of)
+    return placement
+
+
+def warn_of_placement(
+    names: Sequence[str], missing: np.ndarray, placed: np.ndarray, notes_of: np.ndarray
+) -> None:
+    """Name the `missing` images, and the `placed` ones that have the notes of another image."""
     messages = []
-    if left_out := [name for index, name in enumerate(names) if index not in placement.views]:
+    if left_out := [names[index] for index in missing]:
         messages.append(
-            f"{', '.join(left_out)} cannot be placed on the lines of the other images, and "
+            f"{', '.join(left_out)} cannot be placed among the other images, and "
             f"{'is' if len(left_out) == 1 else 'are'} left out. {PLACEMENT_ADVICE}"
         )
-    for image, notes in zip(placement.views, placement.notes_of, strict=True):
+    for image, notes in zip(placed, notes_of, strict=True):
         if image < notes:
             messages.append(
-                f"{names[image]} and {names[notes]} seem to be exchanged: their lines fit much "
+                f"{names[image]} and {names[notes]} seem to be exchanged: they fit much "
                 "better if each has the notes of the other, and so they are used. Check the order "
                 "of the files, and that of their notes."
             )
     for message in messages:
         warnings.warn(message, CalibrationWarning, stacklevel=4)
-    return placement
 
 
 def _describe(

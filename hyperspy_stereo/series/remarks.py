@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from hyperspy_stereo.doubts import Doubt, doubt_of, reword
-from hyperspy_stereo.warning_classes import ImageQualityWarning, RecordedWarning
+from hyperspy_stereo.warning_classes import ImageQualityWarning, defer_warnings
 
 
 class Remarks:
@@ -20,17 +19,12 @@ class Remarks:
     @contextmanager
     def of(self, name: str = "") -> Iterator[None]:
         """Collect the warnings of a block; those without a `name` are of the series as a whole."""
-        caught: list[warnings.WarningMessage] = []
-        try:
-            with warnings.catch_warnings(record=True) as caught:
-                warnings.simplefilter("always", RecordedWarning)
+        with defer_warnings() as log:
+            try:
                 yield
-        finally:
-            for each in caught:
-                if isinstance(each.message, RecordedWarning):
-                    self.add(each.message.text, each.category, name)
-                else:
-                    warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
+            finally:
+                for text, category in log.categories.items():
+                    self.add(text, category, name)
 
     def add(self, text: str, category: type[Warning] | None, name: str = "") -> None:
         """Add a warning; one without a `category` was given earlier, and is only recorded."""

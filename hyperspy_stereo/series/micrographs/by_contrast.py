@@ -21,7 +21,7 @@ from hyperspy_stereo.joint_fit.result.segments import Segment, list_segments
 from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.reconstruction import PLACEMENT_ADVICE
+from hyperspy_stereo.multiview.reconstruction import warn_of_placement
 from hyperspy_stereo.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.refinement.image_model import ImageModel
@@ -87,32 +87,17 @@ def warn_of_kept_geometry(reason: str) -> None:
     )
 
 
-def warn_of_placement(area: Area, names: Sequence[str], has_g: Sequence[bool]) -> None:
+def warn_of_unfitted(area: Area, names: Sequence[str], has_g: Sequence[bool]) -> None:
     """Name the images of a series that an area lacks, and those that have each other's notes."""
-    for index in np.setdiff1d(np.arange(len(names)), area.indices):
-        if has_g[index]:
-            warnings.warn(
-                f"{names[index]} cannot be placed among the other images, and is left out. "
-                f"{PLACEMENT_ADVICE}",
-                CalibrationWarning,
-                stacklevel=3,
-            )
-        else:
-            warnings.warn(
-                f"{names[index]} has no g, and is left out of the fit of the contrast. With "
-                "refine=False it helps to trace the lines.",
-                ImageQualityWarning,
-                stacklevel=3,
-            )
-    for index, notes in zip(area.indices, area.notes_of, strict=True):
-        if index < notes:
-            warnings.warn(
-                f"{names[index]} and {names[notes]} seem to be exchanged: they fit much better "
-                "if each has the notes of the other, and so they are used. Check the order of "
-                "the files, and that of their notes.",
-                CalibrationWarning,
-                stacklevel=3,
-            )
+    missing = np.setdiff1d(np.flatnonzero(has_g), area.indices)
+    warn_of_placement(names, missing, area.indices, area.notes_of)
+    for index in np.flatnonzero(np.logical_not(has_g)):
+        warnings.warn(
+            f"{names[index]} has no g, and is left out of the fit of the contrast. With "
+            "refine=False it helps to trace the lines.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
 
 
 def finish_fit(

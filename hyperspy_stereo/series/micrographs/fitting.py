@@ -201,11 +201,11 @@ class _Job:
         except fitting.UnexplainedError as error:
             reason = str(error)
         else:
-            self._warn_of_placement(fit.area)
+            self._warn_of_unfitted(fit.area)
             return by_contrast.finish_fit(fit, self.record)
 
         if registration is not None and registration.has_face.any() and self._is_small_field:
-            self._warn_of_placement(registration.area)
+            self._warn_of_unfitted(registration.area)
             by_contrast.warn_of_kept_geometry(reason)
             return self.keep_geometry(self._trace_registered(registration), reason, "texture")
         geometry = self.accept_geometry()
@@ -259,5 +259,5 @@ class _Job:
         )
         return replace(geometry, images=area.indices, notes_of=area.notes_of)
 
-    def _warn_of_placement(self, area: Area) -> None:
-        by_contrast.warn_of_placement(area, self.record["names"], self.orientations.has_g.tolist())
+    def _warn_of_unfitted(self, area: Area) -> None:
+        by_contrast.warn_of_unfitted(area, self.record["names"], self.orientations.has_g.tolist())

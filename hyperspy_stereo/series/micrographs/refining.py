@@ -66,7 +66,7 @@ def refine_region(
         refined = by_contrast.finish_fit(fit, record, _measure_depth(fit, network, posed))
 
     assert refined.series is not None
-    by_contrast.warn_of_placement(fit.area, record["names"], list(map(bool, record["g"])))
+    by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))
     warn_if_mispredicted(refined.series.prediction, series_record(refined)["names"])
     if measured is not None:
         measured.set_in(refined)

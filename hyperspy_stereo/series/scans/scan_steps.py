@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import contextmanager
@@ -22,7 +21,7 @@ from hyperspy_stereo.scan.source_files import file_stamps
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.signals.steps.rollback import Snapshot
 from hyperspy_stereo.threads import counted_as, shared_threads, thread_count
-from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog
+from hyperspy_stereo.warning_classes import defer_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -56,9 +55,9 @@ class Step:
         if digest in finished and finished[digest].snapshot.is_of(self.scan):
             finished[digest].snapshot.restore()
             return finished[digest]
-        log = WarningLog()
         try:
             with (
+                defer_warnings() as log,
                 watched_by(lambda _, fraction: watch(WATCHED_FRACTION * fraction)),
                 stages([self.name], "", False),
             ):
@@ -90,7 +89,7 @@ def resumable(scans: Sequence[Diffraction4DStereo]) -> Iterator[None]:
 
 def run_in_turn(step: Step, number: int, n_steps: int, job: Stages, remarks: Remarks) -> Any:
     """Return the result or the ValueError of one of the steps that make up a stage of a job."""
-    with _collecting():
+    with _keeping_callbacks():
         finished = Context().run(step.run, lambda done: job.advance((number + done) / n_steps))
     job.advance((number + 1) / n_steps)
     return _report(step, finished, remarks)
@@ -116,7 +115,7 @@ def run_side_by_side(steps: Sequence[Step], job: Stages, remarks: Remarks) -> li
         return finished
 
     n_threads = min(len(steps), MAX_AT_ONCE)
-    with _collecting(), shared_threads(n_threads), ThreadPoolExecutor(n_threads) as pool:
+    with _keeping_callbacks(), shared_threads(n_threads), ThreadPoolExecutor(n_threads) as pool:
         try:
             outcomes = list(pool.map(run, range(len(steps))))
         finally:
@@ -125,13 +124,11 @@ def run_side_by_side(steps: Sequence[Step], job: Stages, remarks: Remarks) -> li
 
 
 @contextmanager
-def _collecting() -> Iterator[None]:
-    """Hide the warnings that steps log, and keep dask's callbacks, which threads would mix up."""
+def _keeping_callbacks() -> Iterator[None]:
+    """Keep dask's callbacks, which threads would mix up."""
     callbacks = set(Callback.active)
     try:
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", RecordedWarning)
-            yield
+        yield
     finally:
         Callback.active = callbacks
 

@@ -30,7 +30,7 @@ from hyperspy_stereo.series.reading.sheets.notes_files import (
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
-from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, defer_warnings
 
 
 def open_series(
@@ -54,8 +54,7 @@ def open_series(
 
 def open_images(sources: Any) -> list[Any]:
     """Return the signals of a series once more, from their list, their folder or their table."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", RecordedWarning)  # the series has given them
+    with defer_warnings():  # the series has given them
         return [open_row(*each) for each in zip(*_pair_with_rows(sources, None), strict=True)]
 
 
