@@ -24,7 +24,8 @@ SLIDE_PRECISION = 2.0  # per px², which keeps points from sliding along their l
 DAMPING = 0.005  # per px²
 CORRELATED_POINTS = 4.0  # which count as one against the noted cameras
 FRAME_SIGMA = 0.1  # of the strain by which one adjustment may change the frame
-MAX_CAMERA_POINTS = 3000
+MAX_CAMERA_POINTS = 9000  # with fewer, the cameras depend on which lines are sampled
+N_CAMERA_STEPS = 4
 SECOND_DIFFERENCE = (1.0, -2.0, 1.0)
 
 
@@ -80,7 +81,7 @@ def adjust_cameras(
     cameras: np.ndarray,
     groups: np.ndarray,
     rotations: np.ndarray,
-    tolerances: Sequence[float] = (TOLERANCE_PX, TOLERANCE_PX),
+    tolerances: Sequence[float] = (TOLERANCE_PX,) * N_CAMERA_STEPS,
 ) -> tuple[list[np.ndarray], np.ndarray]:
     """Fit the cameras to a sample of movable lines, and to their noted `rotations`.
 
