@@ -39,3 +39,4 @@ from .topology.result import TopologyScore as TopologyScore
 from .warning_classes import AlignmentWarning as AlignmentWarning
 from .warning_classes import CalibrationWarning as CalibrationWarning
 from .warning_classes import ImageQualityWarning as ImageQualityWarning
+from .widgets.marking.point_marker import mark_points as mark_points

@@ -44,11 +44,7 @@ from benchmarks.scans.proving_ground import FOLDER, load_scan
 from benchmarks.scans.refinement import crystal_name
 from benchmarks.scans.series_claims import print_claims
 from benchmarks.scans.series_ground import ROUTES, series_paths, simulated_series
-from benchmarks.scans.series_scores import (
-    score_row,
-    series_scores,
-    shared_truth,
-)
+from benchmarks.scans.series_scores import score_row, series_scores, shared_truth
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.series.scans import joining
 from hyperspy_stereo.simulation.files import write_mib

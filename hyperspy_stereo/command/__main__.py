@@ -223,13 +223,19 @@ def _parser() -> argparse.ArgumentParser:
     series.add_argument(
         "--min-probability",
         type=float,
-        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.58, "
+        help="from which a line gets its Burgers vector, from 0 to 1 (0.75; tilted images 0.58, "
         "or 0.5 if refined)",
     )
     series.add_argument(
         "--refine",
         action=argparse.BooleanOptionalAction,
         help="fit the contrast of bright-field STEM images; by default in small areas",
+    )
+    series.add_argument(
+        "--lines-without-depth",
+        action="store_true",
+        default=None,
+        help="also give the lines of tilted images that have got no depth",
     )
     for name, description in NOTES_OPTIONS.items():
         series.add_argument(f"--{name.replace('_', '-')}", help=description)

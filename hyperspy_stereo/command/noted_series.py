@@ -48,7 +48,9 @@ class NotedSeries:
     ) -> NotedSeries | None:
         """Read the table of the `given` options, and choose the rows of `files`; None without."""
         if "notes" not in given:
-            if orphans := [name for name in (*NOTES_OPTIONS, "refine") if name in given]:
+            if orphans := [
+                name for name in (*NOTES_OPTIONS, "refine", "lines_without_depth") if name in given
+            ]:
                 raise ValueError(f"{_option(orphans[0])} belongs to images: give --notes as well.")
             return None
         if twice := [name for name in ("g", "zone_axis") if name in given]:
@@ -61,6 +63,7 @@ class NotedSeries:
         if rectangle and not (rectangle[0] < rectangle[2] and rectangle[1] < rectangle[3]):
             raise ValueError(f"--roi is {given['roi']!r}; it must be: {NOTES_OPTIONS['roi']}.")
         options = {name: given.get(name) for name in ("refine", "microscope")}
+        options["lines_without_depth"] = bool(given.get("lines_without_depth"))
         options["holder_axis"] = _numbers(given, "holder_axis", (1, 2)) or None
         for name in given.keys() & {"collection_angle", "pattern_rotation"}:
             (options[name],) = _numbers(given, name, (1,))
@@ -94,6 +97,7 @@ class NotedSeries:
         """Return the image or scan of each job, and the arguments of ``reconstruct_series``."""
         from hyperspy_stereo.series.reading.logbook.arguments import list_arguments, open_row
         from hyperspy_stereo.series.reading.pixels import has_pixel_size, is_image
+        from hyperspy_stereo.series.reading.points import find_saved_points
         from hyperspy_stereo.series.reading.tags import read_convergence_angle
 
         signals = []
@@ -110,6 +114,7 @@ class NotedSeries:
                 "--refine needs the semi-angle of the probe: give --convergence-angle, in mrad."
             )
         arguments = self.options | list_arguments(self.rows)
+        arguments["points"] = find_saved_points(self.table)
         arguments.setdefault("g_azimuth", [None] * len(signals))  # so that scans may be summed
         if self.rectangle and has_pixel_size(signals[0]):  # else the series asks for that size
             arguments["roi"] = _roi(self.rectangle, signals[0])

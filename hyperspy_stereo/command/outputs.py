@@ -22,6 +22,7 @@ from hyperspy_stereo.files.writing import (
     replacing_together,
     write_file,
 )
+from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -39,7 +40,13 @@ RESULT_FILES = (*NETWORK_FILES, "report.html")
 OVERLAY, LINE_TABLE = "overlay.png", "lines.csv"
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
 SCANS_FIGURE = "scans.png"
-SERIES_TABLES = ("contrast.csv", "slip_systems.csv", "junctions.csv", "dislocations.csv")
+SERIES_TABLES = (
+    "contrast.csv",
+    "slip_systems.csv",
+    "junctions.csv",
+    "dislocations.csv",
+    "classes.csv",
+)
 AGREEMENT_FIGURE = "agreement.png"
 EVIDENCE_FIGURE = "evidence.png"
 EVIDENCE_TABLE = "evidence.csv"
@@ -96,11 +103,12 @@ class Result:
         import numpy as np
 
         network = self.network
+        sigma = network.sigma[~lacks_depth(network)]
         of_all_lines = "density_all", "density_all_low", "density_all_high"
         return {
             "lines": network.n_lines,
             "total_length": network.total_length,
-            "median_sigma": float(np.median(network.sigma)) if network.n_lines else math.nan,
+            "median_sigma": float(np.median(sigma)) if len(sigma) else math.nan,
             "thickness": network.foil_thickness,
             "units": network.units,
             "density": network.density,
@@ -184,7 +192,8 @@ def replacing_results(out: Path) -> AbstractContextManager[Path]:
 def write_files(result: Result, out: Path, interactive_page: bool) -> None:
     """Write the `JOB_FILES` and `SERIES_FILES` that a result gives to an empty folder."""
     for name in NETWORK_FILES:
-        result.network.save(out / name)
+        if not (is_planar(result.network) and name.endswith(".vtp")):
+            result.network.save(out / name)
     write_table(result.network.line_table(), out / LINE_TABLE)
     if result.scan is not None:
         write_file(out / "calibration.json", json.dumps(result.calibration(), indent=1) + "\n")
@@ -199,7 +208,7 @@ def write_files(result: Result, out: Path, interactive_page: bool) -> None:
             save_figure(refocused_figure(result), out / "refocused.png")
         if result.network.match is not None:
             save_figure(_match_figure(result.network.match), out / "match.png")
-        if interactive_page:
+        if interactive_page and not is_planar(result.network):
             result.network.plot(show=False).save_html(out / PAGE)
         if result.network.series is not None:
             _write_series_files(result.network, out)
@@ -209,19 +218,17 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     save_figure(network.plot_scans(), out / SCANS_FIGURE)
     assert network.series is not None
     prediction = network.series.prediction
-    if prediction is None or any(map(math.isfinite, prediction.distances)):
+    is_checked = prediction is None or any(map(math.isfinite, prediction.distances))
+    if is_checked and not is_planar(network):
         save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
+    write_table(network.contrast_table(), out / "contrast.csv")
     if network.crystal_frame is None:  # no image has a known g
-        write_table(network.contrast_table(), out / SERIES_TABLES[0])
         return
-    tables = (
-        network.contrast_table(),
-        network.slip_table(),
-        network.junction_table(),
-        network.dislocation_table(),
-    )
-    for name, table in zip(SERIES_TABLES, tables, strict=True):
-        write_table(table, out / name)
+    write_table(network.class_table(), out / "classes.csv")
+    if not is_planar(network):
+        write_table(network.slip_table(), out / "slip_systems.csv")
+        write_table(network.junction_table(), out / "junctions.csv")
+        write_table(network.dislocation_table(), out / "dislocations.csv")
     if network.n_lines:
         network.evidence_table(path=out / EVIDENCE_TABLE)
         save_figure(network.plot_evidence(), out / EVIDENCE_FIGURE)
@@ -298,7 +305,7 @@ def print_result(result: Result) -> None:
         found = result.pair.metadata.Stereo.Alignment
         print_row("align", f"{found.n_inliers} features, residual {found.residual:.2f} px")
     text = f"{network.n_lines} lines, {network.total_length:.0f} {network.units} in all"
-    if network.n_lines:
+    if network.n_lines and not is_planar(network):
         text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"
     print_row("found", text)
     for name, value in summary_figures(network):
@@ -306,6 +313,12 @@ def print_result(result: Result) -> None:
             print_row("density", f"{name.removeprefix('density ')}: {value}")
         elif name.startswith("small loops"):
             print_row("loops", f"{name}: {value}")
+        elif name == "classes" or (name == "depths" and is_planar(network)):
+            print_row(name, value)
+        elif name == "without a depth":
+            print_row(
+                "no depth", value.replace("lines_without_depth=True", "--lines-without-depth")
+            )
     if network.match is not None:
         table = network.line_table()
         print_row("match", f"the lines {describe_explained(network.match.explained)}")
@@ -325,8 +338,9 @@ def print_result(result: Result) -> None:
             print_row("prediction", describe_prediction(network.series.prediction))
         if network.crystal_frame is None:
             return
-        is_crossing = network.junction_table().kind == "crossing"
-        print_row("junctions", f"{(~is_crossing).sum()}, and {is_crossing.sum()} crossings")
+        if not is_planar(network):
+            is_crossing = network.junction_table().kind == "crossing"
+            print_row("junctions", f"{(~is_crossing).sum()}, and {is_crossing.sum()} crossings")
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")
     if network.match is not None or network.series is not None:
         for label, count in table.burgers[table.burgers != ""].value_counts().items():

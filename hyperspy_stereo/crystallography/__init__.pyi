@@ -1,5 +1,6 @@
 import hyperspy_stereo.series.pairs.result
 
+from .evidence_table.classes import tabulate_classes as tabulate_classes
 from .evidence_table.table import tabulate_evidence as tabulate_evidence
 from .formats.files import export_network as export_network
 from .formats.files import import_network as import_network

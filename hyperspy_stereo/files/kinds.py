@@ -99,7 +99,12 @@ def _is_result_table(path: Path) -> bool:
     """Recognise the table of lines, or one of the tables of a series, by its columns."""
     header = _head(path).partition("\n")[0]
     of_series = ("burgers", "candidates"), ("burgers", "density_units"), ("reaction", "balanced")
-    kinds = ("z_min", "direction_error"), ("off_plane", "glide"), *of_series
+    kinds = (
+        ("z_min", "direction_error"),
+        ("off_plane", "glide"),
+        ("class", "density_error"),
+        *of_series,
+    )
     return any(all(column in header for column in (*columns, "units")) for columns in kinds)
 
 

@@ -8,11 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import runs
-from hyperspy_stereo.joint_fit.matching import (
-    Copies,
-    match_lines,
-    triangulated,
-)
+from hyperspy_stereo.joint_fit.matching import Copies, match_lines, triangulated
 
 # Lengths are in lateral tolerances.
 MIN_BRANCH = 3.0  # of a stretch that branches off a known line

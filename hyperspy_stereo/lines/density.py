@@ -14,12 +14,9 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
 from hyperspy_stereo.lines.series.kinds import series_entry
-from hyperspy_stereo.lines.series.record import (
-    fitted_pixel_size,
-    is_in_fields,
-    series_record,
-)
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 
@@ -122,6 +119,7 @@ def _density_with_errors(
         return np.nan, np.nan, np.nan
     whole = continued_lines(network.lines, fitted_pixel_size(network))
     counted = point_lengths(network.points, network.line_index) * counted_points(network)
+    counted[lacks_depth(network)] *= LENGTH_PER_PROJECTED
     if is_chosen is not None:
         counted *= is_chosen[network.line_index]
     lengths = np.bincount(whole[network.line_index], counted)

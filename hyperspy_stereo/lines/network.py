@@ -31,8 +31,9 @@ from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
-from hyperspy_stereo.lines.record.labels import set_labels
+from hyperspy_stereo.lines.record.labels import find_numbered_lines, set_labels
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
+from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
@@ -363,7 +364,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
     @property
     def depth_extent(self) -> float:
         """Depth that the middle 99 % of the points span, in :attr:`units`; NaN if empty."""
-        if len(self.points) == 0:
+        if len(self.points) == 0 or is_planar(self):
             return float("nan")
         low, high = np.quantile(self.points[:, 2], [0.005, 0.995])
         return float(high - low)
@@ -389,14 +390,30 @@ class DislocationNetwork(Calibrated, WithProvenance):
         table["share"] = table["length"] / total if total else 0.0
         return table
 
-    def keep(self, points: ArrayLike) -> DislocationNetwork:
-        """Part of the network, one bool for each point: `lines.selection.selected_part`.
+    def keep(
+        self, points: ArrayLike | None = None, *, lines: int | Sequence[int] | None = None
+    ) -> DislocationNetwork:
+        """Return a part of the network, which has all its tables, figures and views.
 
-        Lines are numbered anew: take out several by ``~np.isin(lines.line_index, [3, 7])``.
+        Parameters
+        ----------
+        points : (N,) array_like of bool, optional
+            Whether to keep each point. The remaining lines are numbered anew.
+        lines : int or sequence of int, optional
+            In place of `points`, the numbers that figures print. These lines keep their numbers.
+
+        Examples
+        --------
+        >>> network.keep(lines=[3, 7, 12]).dislocation_table()  # doctest: +SKIP
         """
-        from hyperspy_stereo.lines.selection import selected_part
+        from hyperspy_stereo.lines.selection import selected_lines, selected_part
 
-        part = selected_part(self, points)
+        if lines is not None and points is None:
+            part = selected_lines(self, find_numbered_lines(self, lines))
+        elif points is not None and lines is None:
+            part = selected_part(self, points)
+        else:
+            raise TypeError("Give either one bool for each point, or numbers, as lines=[3, 7].")
         part.note_edit(f"keep: {len(part.points)} of {len(self.points)} points")
         return part
 
@@ -490,6 +507,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         if (known := self._foil_thickness or measured_thickness(self)) is not None:
             return known[0]
+        if is_planar(self):
+            return np.nan
         surfaces = reliable_surfaces(self)
         return occupied_thickness(self.points[:, 2]) if surfaces is None else surfaces.thickness
 
@@ -586,7 +605,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.crystallography import crystal_lines
         from hyperspy_stereo.lines.orientation_frames import measured_orientation
 
-        return crystal_lines(self, measured_orientation(self) if foil is None else foil, lateral)
+        in_space = self._in_space("in_crystal()")
+        return crystal_lines(
+            in_space, measured_orientation(self) if foil is None else foil, lateral
+        )
 
     def topology_score(
         self, reference: DislocationNetwork | Sequence[ArrayLike] | None = None
@@ -614,7 +636,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import score_topology
 
-        return score_topology(self, reference)
+        return score_topology(self._in_space("topology_score()"), reference)
 
     def line_table(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
         """Return a row for each line; lengths are in :attr:`units`, and angles in degrees.
@@ -645,14 +667,18 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Return for each line of a series how each reflection shows it, and its vector.
 
         A column for each g says "strong", "visible", "residual" or "invisible", whatever the vector
-        is. A line cannot be judged if it is "overlapped" by another, "not in view" or in a "bend
-        contour". :meth:`evidence_table` is the short form for a paper. `measured` is the g·b that
+        is. A line cannot be judged if it is "overlapped" by another, "not in view", in a "bend
+        contour", in a "faint area" where no line shows, or "unclear".
+        :meth:`evidence_table` is the short form for a paper. `measured` is the g·b that
         the contrast of that scan alone gives, and `g·b` is that of the line's vector; either is NaN
         if it is unsure. `probability` is that of the likeliest vector, which is named in `burgers`
         if it is probable enough and contradicts no junction; else `candidates` lists the likeliest.
         `doubt` says what speaks against a line. Once a vector was set by hand, `chosen_by` says
         "hand", "conservation" (it follows from that) or "fit". Once a verdict was given by hand,
         `overruled` names its column.
+
+        `vectors` is the smallest probable set, and `class` that of :meth:`class_table`, each with a
+        probability. `basis` says whether extinctions decide, or strength and side of the contrast.
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
@@ -688,7 +714,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
             The number of each `line`; its vector `burgers`, or "undecided", or "none fits"; the
             `probability` of that vector; and entries such as "invisible (0)", which are the
             verdict on the contrast and the g·b of the vector. An asterisk marks what was set by
-            hand, and † a reflection whose images disagree.
+            hand, † a reflection whose images disagree, and ! a verdict that contradicts the
+            vector. The `vectors`, `class` and `basis` of :meth:`contrast_table` follow.
 
         Raises
         ------
@@ -703,6 +730,18 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return tabulate_evidence(self, lines, indices, path)
 
+    def class_table(self) -> pd.DataFrame:
+        """Return the `lines`, `length` and `fraction` of each class of Burgers vectors in a series.
+
+        A `class` is such as "<a>", "<c>" and "<c+a>", or "1/2<111>" and "<100>". It is often
+        decided where the vector is not. The last row has the "undecided" lines. The `density` is
+        NaN without a thickness. Lines without depths count with their length in the image, and
+        for the density with 4/π times that.
+        """
+        from hyperspy_stereo.crystallography import tabulate_classes
+
+        return tabulate_classes(self)
+
     def dislocation_table(self) -> pd.DataFrame:
         """Return a row for each whole dislocation, however often others cross it.
 
@@ -715,7 +754,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import dislocation_table
 
-        return dislocation_table(self)
+        return dislocation_table(self._in_space("dislocation_table()"))
 
     def slip_table(
         self, *others: DislocationNetwork, load: ArrayLike | None = None
@@ -737,7 +776,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import slip_table
 
-        return slip_table([self, *others], load)
+        return slip_table(
+            [
+                each._in_space("slip_table()") if isinstance(each, DislocationNetwork) else each
+                for each in (self, *others)
+            ],
+            load,
+        )
 
     def junction_table(self) -> pd.DataFrame:
         """Return a row for each place at which lines meet, with the `reaction` between them.
@@ -751,7 +796,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import junction_table
 
-        return junction_table(self)
+        return junction_table(self._in_space("junction_table()"))
 
     def open_places(self) -> pd.DataFrame:
         """Return the places at which the network of a series does not conserve b.
@@ -763,7 +808,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import open_places
 
-        return open_places(self)
+        return open_places(self._in_space("open_places()"))
 
     def graph(
         self, foil: FoilOrientation | None = None, min_probability: float = 0.5
@@ -800,7 +845,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import network_graph
 
-        return network_graph(self, self._frame_of(foil), min_probability)
+        return network_graph(self._in_space("graph()"), self._frame_of(foil), min_probability)
 
     def planes(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
         """Return a row for each flat boundary, twin or fault that crosses the images.
@@ -818,7 +863,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import plane_table
 
-        return plane_table(self, self._frame_of(foil))
+        return plane_table(self._in_space("planes()"), self._frame_of(foil))
+
+    def _in_space(self, wanted: str) -> DislocationNetwork:
+        from hyperspy_stereo.lines.selection import lines_in_space
+
+        return lines_in_space(self, wanted)
 
     def _frame_of(self, foil: FoilOrientation | None) -> CrystalFrame | None:
         from hyperspy_stereo.lines.orientation_frames import in_views
@@ -846,6 +896,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             If `incidence` is not one pair of angles, or the geometry is "tilt" and the shape of
             the images is not known (it gives the tilt axis).
         """
+        require_depths(self, "reproject()")
         if np.shape(incidence) != (2,):
             raise ValueError(
                 "Give the incidence of one view, (theta_x, theta_y) in mrad; shape "
@@ -869,7 +920,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
                 "lines.refine() takes images and their incidences. To fit lines to their scan, "
                 "call s.refine(lines); for a series of images, call lines.refine_region(roi)."
             )
-        return refine_network(self, views, incidence, azimuth, show_progressbar)
+        return refine_network(
+            self._in_space("refine()"), views, incidence, azimuth, show_progressbar
+        )
 
     def refine_region(
         self,
@@ -901,7 +954,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.series.micrographs.refining import refine_region
 
         return refine_region(
-            self, roi, convergence_angle, collection_angle, show_progressbar, device
+            self._in_space("refine_region()"),
+            roi,
+            convergence_angle,
+            collection_angle,
+            show_progressbar,
+            device,
         )
 
     def compare(self, tomogram: Any) -> pd.DataFrame:
@@ -927,7 +985,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.lines.tomogram_table import compare_with_tomogram
 
-        return compare_with_tomogram(self, tomogram)
+        return compare_with_tomogram(self._in_space("compare()"), tomogram)
 
     @property
     def image_centre(self) -> tuple[float, float]:
@@ -1005,8 +1063,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         table = pd.DataFrame(self.points, columns=["x", "y", "z"])
         table.insert(0, "line", self.line_index)
         table["sigma"], table["confidence"] = self.sigma, self.confidence
-        if self.crystal_frame is not None and self.units in METRES:
-            in_nm = self.points * METRES[self.units] / METRES["nm"]
+        table.loc[lacks_depth(self), ["z", "sigma"]] = np.nan
+        if self.crystal_frame is not None and self.units in METRES and not is_planar(self):
+            in_nm = table[["x", "y", "z"]].to_numpy() * METRES[self.units] / METRES["nm"]
             table[["u", "v", "w"]] = in_nm @ np.linalg.inv(self.crystal_frame.cell)
         if self.view_geometry.is_rotated_scan:
             table[["scan_x", "scan_y"]] = self.view_geometry.upright(self.points[:, :2])
@@ -1026,7 +1085,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         if suffix in SIMULATION_SUFFIXES:
             from hyperspy_stereo.crystallography import export_network
 
-            return export_network(self, path, suffix)
+            return export_network(self._in_space(f"A {suffix} file"), path, suffix)
+        if suffix == ".vtp":
+            require_depths(self, "A .vtp file")
         return save_network(self, path, overwrite)
 
     @classmethod
@@ -1043,7 +1104,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return log.added_to(load_network(cls, path), "load")
 
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:
-        """Show the lines in their foil.
+        """Show the lines with depths in their foil; those of images without tilts, on an image.
 
         Parameters
         ----------
@@ -1064,7 +1125,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.network_scene import plot_network
 
-        return plot_network(self, colour=colour, backend=backend, **kwargs)
+        if is_planar(self):
+            return self.plot_overlay(kwargs.get("ax"), colour)
+        return plot_network(self._in_space("plot()"), colour=colour, backend=backend, **kwargs)
 
     def plot_overlay(
         self,
@@ -1087,6 +1150,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
             "depth"; with known vectors also "burgers", or "character", their angle to the line at
             each point. Or one colour, such as "orange". For images whose contrast was not fitted,
             the depth counts from a plane along the foil, through the median of the points.
+            A series also has "class", and "vectors" for sets of one or two vectors. Without any
+            depths, the default is that of :meth:`plot_scans`.
         vectors : bool
             Whether a label includes the Burgers vector, or g·b where only that is known. Both hold
             for the sense of the arrow. A crowded figure has only numbers, on its longest lines.
@@ -1108,14 +1173,14 @@ class DislocationNetwork(Calibrated, WithProvenance):
         figsize: tuple[float, float] | None = None,
         indices: Sequence[int] | None = None,
         numbers: bool | Sequence[int] = True,
+        colour: str | None = None,
     ) -> Figure:
         """Show the scans or images of a series side by side, with the same numbered lines.
 
         Parameters
         ----------
         lines : bool
-            Whether to draw the lines, coloured by Burgers vector, and dotted where they are
-            invisible or residual.
+            Whether to draw the lines, which are dotted where they are invisible or residual.
         figsize : (float, float), optional
             Width and height of the figure in inches.
         indices : sequence of int, optional
@@ -1124,6 +1189,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         numbers : bool or sequence of int
             Whether the longest lines get their numbers where there is room, or the numbers to
             print. With ``lines=False, numbers=False``, nothing covers the images.
+        colour : str, optional
+            "burgers", "vectors", "class", or one colour, as in :meth:`plot_overlay`. By default
+            it is "burgers", unless sets or classes tell far more lines apart.
 
         Raises
         ------
@@ -1133,7 +1201,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_scans
 
-        return plot_scans(self, lines, figsize, indices=indices, numbers=numbers)
+        return plot_scans(self, lines, figsize, indices=indices, numbers=numbers, colour=colour)
 
     def plot_evidence(
         self,
@@ -1179,7 +1247,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Draw the histogram of the length from screw to edge, stacked by Burgers vector."""
         from hyperspy_stereo.plotting.annotated import plot_character
 
-        return plot_character(self, ax)
+        return plot_character(self._in_space("plot_character()"), ax)
 
     def plot_stereogram(self, ax: Axes | None = None) -> Axes:
         """Draw the directions of whole dislocations, their vectors and the traces of glide planes.
@@ -1190,7 +1258,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_stereogram
 
-        return plot_stereogram(self, ax)
+        return plot_stereogram(self._in_space("plot_stereogram()"), ax)
 
     def plot_along(
         self,
@@ -1216,7 +1284,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_along
 
-        return plot_along(self, direction, edge_on, colour, ax)
+        return plot_along(self._in_space("plot_along()"), direction, edge_on, colour, ax)
 
     def plot_agreement(self, ax: Axes | None = None) -> Axes:
         """Draw the check of a series, which tests the depths without a truth.
@@ -1239,7 +1307,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_agreement
 
-        return plot_agreement(self, ax)
+        return plot_agreement(self._in_space("plot_agreement()"), ax)
 
     def __len__(self) -> int:
         return self.n_lines

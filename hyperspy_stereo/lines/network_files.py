@@ -26,6 +26,7 @@ from hyperspy_stereo.lines.record import edited_table
 from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
 
@@ -42,8 +43,9 @@ FORMAT = "hyperspy_stereo dislocation network"
 # and no probability of g.b, 11 neither the open places nor the matches of a series,
 # 12 neither its check by tilting, its vectors by hand, nor what it takes to fit it again,
 # 13 no series of images with its check by prediction, and no flags of doubts,
-# 14 no series without a fit of its contrast, and no image without a g.
-VERSION = 15
+# 14 no series without a fit of its contrast, and no image without a g,
+# 15 no lines without depths, and neither the verdict "faint area" nor "unclear".
+VERSION = 16
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
 SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing
@@ -196,6 +198,8 @@ def _to_vtp(network: DislocationNetwork) -> str:
         point_arrays = {"burgers_index": index, "burgers": vectors, **point_arrays}
         if kind_of(network).has_open_signs:
             point_arrays["sign_is_open"] = has_open_sign(network).astype(np.uint8)
+    if lacks_depth(network).any():
+        point_arrays["has_depth"] = (~lacks_depth(network)).astype(np.uint8)
     return write_vtp(points, point_arrays, arrays, texts)
 
 
@@ -251,6 +255,8 @@ def _to_csv(network: DislocationNetwork) -> str:
         columns["sign_is_open"] = has_open_sign(network).astype(int)
         treatment = "They have 1 in sign_is_open and the likelier sign in b_u b_v b_w."
         meta["burgers_signs"] = _describe_vectors(network, treatment)
+    if lacks_depth(network).any():
+        columns["has_depth"] = (~lacks_depth(network)).astype(int)
     blob = ""
     if arrays or "scan_x" in columns:  # the saved rows tell what was edited
         arrays |= {SAVED + name: array for name, array in rows.items()}

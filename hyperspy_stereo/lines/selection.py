@@ -10,7 +10,9 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
 from hyperspy_stereo.lazy import elsewhere
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, require_depths
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 if TYPE_CHECKING:
@@ -57,7 +59,13 @@ def selected_part(
     >>> selected_part(network, network.line_index != 0).points[:, 2].tolist()
     [2.0, 2.0]
     """
-    wanted = as_choice(points, len(network.points), "network", "point", "lines.line_index != 3")
+    wanted = as_choice(
+        points,
+        len(network.points),
+        "network",
+        "point",
+        "lines.line_index != 3, or give numbers as lines=[3, 7]",
+    )
     number = np.full(len(wanted), -1)
     parts = runs(np.flatnonzero(wanted), network.line_index)
     for k, part in enumerate(part for part in parts if len(part) > 1):
@@ -73,6 +81,21 @@ def selected_part(
     )
     hand_on_point_values(network, part_of_network, np.flatnonzero(kept))
     return part_of_network
+
+
+def selected_lines(network: DislocationNetwork, lines: ArrayLike) -> DislocationNetwork:
+    """Return the network of the lines with some indices, which keep their numbers."""
+    part = selected_part(network, np.isin(network.line_index, lines))
+    labels = labels_of(network)
+    set_labels(part, [labels[line] for line in np.unique(lines)])
+    return part
+
+
+def lines_in_space(network: DislocationNetwork, wanted: str) -> DislocationNetwork:
+    """Return the lines that have a depth; refuse what is `wanted` of images without tilts."""
+    require_depths(network, wanted)
+    is_depthless = find_depthless_lines(network)
+    return selected_lines(network, np.flatnonzero(~is_depthless)) if is_depthless.any() else network
 
 
 def tally_rejected(

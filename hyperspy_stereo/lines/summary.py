@@ -23,17 +23,14 @@ from hyperspy_stereo.lines.density import (
 from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
-from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.answers import list_answers, list_classes
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection
 from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes, find_open_nodes
-from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
+from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import (
-    Choice,
-    choices_of,
-    is_by_geometry,
-    series_record,
-)
+from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_record
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.provenance import is_from_light_field
@@ -76,6 +73,8 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     units = network.units
     if network.n_lines == 0:
         return [("lines", "0 (see rejected)")]
+    if is_planar(network):
+        return _planar_figures(network)
     low, high = network.points[:, 2].min(), network.points[:, 2].max()
     figures = [
         ("lines", f"{network.n_lines}"),
@@ -144,6 +143,59 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
+def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return the key figures of images without tilts."""
+    n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
+    n_sets = sum(len(answer.vectors) > 0 for answer in list_answers(network)) - n_vectors
+    figures = [
+        _describe_images(network),
+        _describe_reflections(network),
+        ("depths", f"none, as the images have no tilts. {series_entry(network, 'depth_advice')}"),
+        ("lines", f"{network.n_lines}"),
+        ("length in the image", format_length(network.total_length, network.units)),
+        ("lines with a Burgers vector", f"{n_vectors} as ±b, and {n_sets} with a set of vectors"),
+        *_class_figures(network),
+    ]
+    if n_foreign := np.count_nonzero(fits_no_candidate(network)):
+        figures.append(("lines that fit no candidate", f"{n_foreign}"))
+    if np.isnan(network.density):
+        return [*figures, ("density", "needs a thickness: set_foil_thickness(...) first")]
+    density = format_with_error(network.density, network.density_error, network.density_units)
+    return [
+        *figures,
+        ("density of found lines", f"{density}, if they run in all directions alike"),
+        ("foil thickness", f"{_describe_thickness(network)} (set)"),
+    ]
+
+
+def _class_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return the number of lines in each class, if there are several."""
+    counts = Counter(answer.vector_class for answer in list_answers(network))
+    parts = [f"{counts[name]} {name}" for name in list_classes(network) if counts[name]]
+    return [("classes", ", ".join(parts))] if len(parts) > 1 else []
+
+
+def _depthless_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return how much of what tilted images show has got no depth."""
+    if (is_depthless := find_depthless_lines(network)).any():
+        length = format_length(network.line_lengths[is_depthless].sum(), network.units)
+        text = f"{is_depthless.sum()} of the lines, with {length} in the image; not shown in 3D"
+    elif length_px := series_entry(network, "length_without_depth_px"):
+        length = format_length(length_px * network.pixel_size, network.units)
+        text = f"up to {length} per image are left out; lines_without_depth=True includes them"
+    else:
+        return []
+    return [("without a depth", text)]
+
+
+def _describe_images(network: DislocationNetwork) -> tuple[str, str]:
+    modes = Counter(series_entry(network, "mode"))
+    images = ", ".join(f"{count} {mode}" for mode, count in modes.items())
+    if len(left_out := series_entry(network, "left_out", ())):
+        images += f"; left out: {', '.join(left_out)}"
+    return "images", images
+
+
 def _describe_thickness(network: DislocationNetwork) -> str:
     thickness = network.foil_thickness
     error = thickness * searched_volume(network)[1]
@@ -191,6 +243,8 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     figures = [
         _describe_reflections(network),
         ("lines with a Burgers vector", vectors),
+        *_class_figures(network),
+        *_depthless_figures(network),
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
@@ -216,11 +270,8 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         figures.insert(1, ("check by prediction", describe_prediction(series.prediction)))
     elif kind_of(network).check == "prediction":
         figures.insert(1, ("check by prediction", "not made"))
-    if modes := record.get("mode"):
-        images = ", ".join(f"{count} {mode}" for mode, count in Counter(modes).items())
-        if left_out := record.get("left_out"):
-            images += f"; left out: {', '.join(left_out)}"
-        figures.insert(0, ("images", images))
+    if record.get("mode"):
+        figures.insert(0, _describe_images(network))
     return figures
 
 

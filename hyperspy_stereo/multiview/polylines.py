@@ -28,6 +28,15 @@ def resample(points: np.ndarray, spacing: float = POINT_SPACING_PX) -> np.ndarra
     return np.column_stack([np.interp(wanted, lengths, values) for values in points.T])
 
 
+def interpolate_along(line: np.ndarray, values: np.ndarray, resampled: np.ndarray) -> np.ndarray:
+    """Return the values (n, ...) of a line's points at the points of a `resampled` copy."""
+    known, wanted = arc_length(line), arc_length(resampled)
+    steps = np.interp(wanted * known[-1] / (wanted[-1] + 1e-12), known, np.arange(len(line)))
+    before = np.minimum(steps.astype(int), len(line) - 2)
+    rises = (values[before + 1] - values[before]).T
+    return values[before] + (rises * (steps - before)).T
+
+
 class Polylines:
     """The `points` (N, 3) of L lines, the `sizes` (L,) of the lines, and each point's `line`."""
 

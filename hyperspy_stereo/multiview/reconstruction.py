@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -13,6 +13,7 @@ from hyperspy_stereo.multiview.cameras import beam_directions, follow_cameras, p
 from hyperspy_stereo.multiview.certainty import assess_lines
 from hyperspy_stereo.multiview.coverage import measure_coverage
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.overlay.marks import Marks
 from hyperspy_stereo.multiview.polylines import Polylines, resample
 from hyperspy_stereo.multiview.posing.bundle import START_THICKNESSES_NM
 from hyperspy_stereo.multiview.posing.placing import Placement, choose_distinct, place_views
@@ -31,7 +32,8 @@ STAGES = ("Detecting the lines", "Placing the images", "Tracing the lines")
 MAX_TRACED_VIEWS = 12  # further views only adjust the lines
 PLACEMENT_ADVICE = (
     "Check that the images show dislocations of one area, at most half a field apart and at one "
-    "scan rotation, and that mode, pixel size, holder_angles and holder_axis are right."
+    "scan rotation, and that mode, pixel size and any holder_angles and holder_axis are right. "
+    "To place an image by hand, click three of its points in mark_points()."
 )
 
 
@@ -40,22 +42,39 @@ class PlacementError(ValueError):
 
 
 class DetectedViews(NamedTuple):
-    """The `views` of some images with their `pixel_size` in nm, and the `region` that is wanted."""
+    """The `views` of some images with their `pixel_size` in nm, and the `region` that is wanted.
+
+    The `marks` of a user go by the index of a view, and are in the pixels of the views.
+    """
 
     views: list[LineView]
     pixel_size: float
     region: Region | None
+    marks: Mapping[int, Marks] = {}
 
 
 @one_blas_thread()
 def detect_series(
-    images: Sequence[RecordedImage], region: np.ndarray | None = None, device: str | None = None
+    images: Sequence[RecordedImage],
+    region: np.ndarray | None = None,
+    device: str | None = None,
+    marks: Mapping[int, Marks] | None = None,
 ) -> DetectedViews:
     """Detect the lines of the images, around a mask of the first image if one is given."""
     wanted = None if region is None or region.all() else Region(images[0], region)
     boxes = np.array([wanted.context_in(each) if wanted else whole_box(each) for each in images])
     pixel_size = choose_pixel_size(images, boxes, device)
-    return DetectedViews(detect_views(images, boxes, pixel_size, device), pixel_size, wanted)
+    views = detect_views(images, boxes, pixel_size, device)
+
+    def in_view(index: int, pixels: np.ndarray) -> np.ndarray:
+        given_pixel = images[index].step / images[index].binning
+        return pixels * given_pixel / pixel_size - views[index].corner
+
+    in_views = {
+        index: Marks(in_view(0, each.in_first), in_view(index, each.in_other))
+        for index, each in (marks or {}).items()
+    }
+    return DetectedViews(views, pixel_size, wanted, in_views)
 
 
 @one_blas_thread()
@@ -103,15 +122,16 @@ def reconstruct_geometry(
     if detected is None:
         begin(STAGES[0])
         detected = detect_series(images, region, device)
-    views, pixel_size, wanted = detected
+    views, pixel_size, wanted, marks = detected
 
     begin(STAGES[1])
     if cameras is not None and faces is not None:
         placement = _known_placement(views, cameras, faces, pixel_size)
     else:
         starts = START_THICKNESSES_NM if thickness is None else [thickness * rotations[0, 2, 2]]
-        searched = place_views(views, rotations, groups, np.divide(starts, pixel_size).tolist())
-        placement = _checked(searched, [image.name for image in images], wanted is not None)
+        thicknesses = np.divide(starts, pixel_size).tolist()
+        searched = place_views(views, rotations, groups, thicknesses, marks)
+        placement = check_placement(searched, [image.name for image in images], wanted is not None)
     views = [views[index] for index in placement.views]
     rotations = rotations[placement.notes_of]
     groups = groups[placement.notes_of]
@@ -124,7 +144,8 @@ def reconstruct_geometry(
     chosen = choose_distinct(rotations, groups, MAX_TRACED_VIEWS)
     traced_views = [views[index] for index in chosen]
     noted = rotations[chosen] if cameras is None else None
-    traced = trace_lines(traced_views, fitted[chosen], groups[chosen], placement.faces, noted)
+    held = np.flatnonzero(np.isin(placement.views[chosen], placement.linked)).tolist()
+    traced = trace_lines(traced_views, fitted[chosen], groups[chosen], placement.faces, noted, held)
     lines = keep_certain(traced.lines, traced_views, traced.cameras, groups[chosen], traced.faces)
     fitted = follow_cameras(fitted, chosen, traced.cameras)
     if len(chosen) < len(views):
@@ -136,7 +157,7 @@ def reconstruct_geometry(
         lines = [stacked.points[run] for run in stacked.stretches(wanted.contains(positions))]
     placement = placement._replace(cameras=fitted, faces=fit_faces(stacked.points, traced.faces))
     coverage = explained.sum() / max(counted.sum(), 1)
-    return _describe(lines, views, placement, rotations, groups, pixel_size, coverage)
+    return describe_geometry(lines, views, placement, rotations, groups, pixel_size, coverage)
 
 
 @one_blas_thread()
@@ -157,7 +178,7 @@ def refit_lines(
     stacked = Polylines(lines)
     explained, counted = measure_coverage(views, placement.cameras, placement.faces, stacked)
     coverage = explained.sum() / max(counted.sum(), 1)
-    return _describe(lines, views, placement, rotations, groups, pixel_size, coverage)
+    return describe_geometry(lines, views, placement, rotations, groups, pixel_size, coverage)
 
 
 def _known_placement(
@@ -169,7 +190,7 @@ def _known_placement(
     return Placement(indices, indices, cameras, faces_nm.scaled(1 / pixel_size))
 
 
-def _checked(placement: Placement | None, names: list[str], needs_first: bool) -> Placement:
+def check_placement(placement: Placement | None, names: list[str], needs_first: bool) -> Placement:
     """Return a placement that can be used, and warn of the images that it lacks or exchanges."""
     if placement is None:
         raise PlacementError(
@@ -183,6 +204,14 @@ def _checked(placement: Placement | None, names: list[str], needs_first: bool) -
         )
     missing = np.setdiff1d(np.arange(len(names)), placement.views)
     warn_of_placement(names, missing, placement.views, placement.notes_of)
+    if linked := ", ".join(names[index] for index in placement.linked):
+        warnings.warn(
+            f"{linked}: placed by texture, edges or marked points, as few lines of the other "
+            "images fit. That is right if most lines vanish there. If plot_scans() shows them "
+            "beside their contrast instead, check holder_angles.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
     return placement
 
 
@@ -207,7 +236,7 @@ def warn_of_placement(
         warnings.warn(message, CalibrationWarning, stacklevel=4)
 
 
-def _describe(
+def describe_geometry(
     lines: list[np.ndarray],
     views: list[LineView],
     placement: Placement,
@@ -216,6 +245,7 @@ def _describe(
     pixel_size: float,
     coverage: float,
 ) -> Geometry:
+    """Return the geometry of some lines in placed views, with their errors."""
     stacked = Polylines(lines)
     sightings = sight_lines(stacked, views, placement.cameras)
     sigmas, confidence = np.zeros((2, 0))

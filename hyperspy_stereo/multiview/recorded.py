@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.overlay.marks import Marks
 from hyperspy_stereo.multiview.preparing import bin_and_mask, binning_for
 
 if TYPE_CHECKING:
@@ -56,6 +57,10 @@ class RecordedImage:
         """x and y of the first binned pixel, in nm from the first pixel of the given image."""
         return self.step * (1 - 1 / self.binning) / 2
 
+    def inverted(self) -> RecordedImage:
+        """Return the positive of a negative, with the same range of values."""
+        return replace(self, intensity=self.intensity.max() + self.intensity.min() - self.intensity)
+
     def binned(self, factor: int | None = None) -> RecordedImage:
         """Return the image binned further, by default to the pixels of the contrast fit."""
         if factor is None:
@@ -83,7 +88,7 @@ class ImageSet:
     notes : Notes
         Reflections, zone axes and angles, as they were typed or stand in the files.
     beam_energy : float
-        Energy of the electrons, keV.
+        Energy of the electrons, keV; NaN in a planar series that does not state it.
     convergence_angle, collection_angle : float or None
         Semi-angles of the probe and of the detector in mrad; None without a known probe.
     region : (H, W) bool ndarray
@@ -96,6 +101,12 @@ class ImageSet:
         The typed degrees, clockwise, that take a direction in a pattern to that in the images.
     hints : list of str
         Sentences on the files that may explain a later refusal.
+    is_planar : bool
+        Whether the images lack the tilts that give depths.
+    is_calibrated : bool
+        Whether the pixel size is known. Otherwise all lengths are in pixels as they were given.
+    marks : dict of Marks
+        Corresponding points by the index of an image, in pixels as they were given.
     """
 
     images: list[RecordedImage]
@@ -108,3 +119,6 @@ class ImageSet:
     patterns: PatternIndexing | None = None
     pattern_rotation: float | None = None
     hints: list[str] = field(default_factory=list)
+    is_planar: bool = False
+    is_calibrated: bool = True
+    marks: dict[int, Marks] = field(default_factory=dict)

@@ -486,13 +486,18 @@ def show_recording(ax: Axes, image: np.ndarray) -> None:
 
 
 def show_series_image(
-    ax: Axes | None, series: Series, index: int, width: float = 6.0, image: np.ndarray | None = None
+    ax: Axes | None,
+    series: Series,
+    index: int,
+    width: float = 6.0,
+    image: np.ndarray | None = None,
+    units: str = "nm",
 ) -> Axes:
     """Draw an image of a series in its own px, with a scale bar; another `image` may stand in."""
     image = series.images[index] if image is None else image
     ax = image_axes(ax, image.shape, width)
     show_recording(ax, image)
-    scale_bar(ax, image.shape, series.steps[index], "nm")
+    scale_bar(ax, image.shape, series.steps[index], units)
     return ax
 
 

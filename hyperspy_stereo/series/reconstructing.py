@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +27,7 @@ from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
 from hyperspy_stereo.series.reading.images import is_image
 from hyperspy_stereo.series.reading.logbook.arguments import open_series
 from hyperspy_stereo.series.reading.logbook.microscope import reuse_calibration
+from hyperspy_stereo.series.reading.points import find_saved_points
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
 from hyperspy_stereo.series.scans.scan_steps import Step, resumable, run_in_turn, run_side_by_side
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     import pandas as pd
     from hyperspy.roi import BaseROI
     from hyperspy.signals import Signal2D
+    from numpy.typing import ArrayLike
 
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
@@ -66,6 +68,8 @@ ONLY_FOR_IMAGES = (
     "patterns",
     "pattern_rotation",
     "microscope",
+    "points",
+    "lines_without_depth",
 )
 UNEXPLAINED = (
     "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
@@ -101,6 +105,8 @@ def reconstruct_series(
     refine: bool | None = None,
     collection_angle: float | None = None,
     roi: BaseROI | None = None,
+    points: Mapping[int | str, ArrayLike] | str | os.PathLike | None = None,
+    lines_without_depth: bool = False,
     foil_thickness: float | Sequence[float] | None = None,
     min_probability: float | None = None,
     show_progressbar: bool | None = None,
@@ -110,7 +116,8 @@ def reconstruct_series(
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
     The recordings are tilted images of any mode with their diffraction patterns or the operator's
-    notes, or 4D scans under a wide probe.
+    notes, or 4D scans under a wide probe. Images without tilts need nothing but their g: their
+    lines get verdicts and vectors, but no depths.
 
     Images give the lines by their parallax, and the Burgers vectors by the reflections that show
     each line. In a small area of bright-field STEM, and always for scans, one network in one foil
@@ -126,8 +133,8 @@ def reconstruct_series(
     scans : sequence of Diffraction4DStereo, Signal2D or path; or a folder
         Two or more scans, or 2 to 60 images, lazy or not, of one area in one grain, each under
         another reflection or at another tilt. Between them the specimen may have been shifted and
-        tilted; 4D scans may also have been rotated. They need their step in a unit of length, and
-        the beam energy in their metadata. An image has at most 8192 pixels on a side, and at most
+        tilted; 4D scans may also have been rotated. For depths, they need their step in a unit of
+        length, and their beam energy. An image has at most 8192 pixels on a side, and at most
         6 µm without a `roi`. A folder stands for the files in its ``notes.csv`` or ``notes.xlsx``,
         or else for all its images and patterns. By default, the files of `notes` are taken.
     crystal : str, path or Crystal
@@ -156,8 +163,8 @@ def reconstruct_series(
         For each image, the direction of the excited g in degrees clockwise from the right. The
         signs of all Burgers vectors rest on it.
     holder_angles : sequence of (float, float), optional
-        For each recording, the holder's α and β in degrees; by default those in its file. Images
-        need them, and they help to index scans. For a single-tilt holder, give α alone.
+        For each recording, the holder's α and β in degrees; by default those in its file. They give
+        images their depths, and help to index scans. For a single-tilt holder, give α alone.
     holder_axis : float or (float, float), optional
         Direction of the axis of α in the images, or of the axes of α and β, in degrees clockwise
         from the right, as for ``next_reflections``. It is fitted to the images, but only a given
@@ -179,13 +186,21 @@ def reconstruct_series(
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI or PolygonROI, optional
         The grain or the part of the first image that is reconstructed.
+    points : dict or path, optional
+        Three or more corresponding points, for images that are not placed by themselves. A key is
+        the index of an image or the name of its file. Its value is two lists of (x, y) in pixels:
+        in the first image, and in that image. A path names the file of ``mark_points``; by default
+        it is ``points.json`` in the folder of the images or of their notes.
+    lines_without_depth : bool
+        Whether tilted images also give the lines that have got no depth, such as those that only
+        one image shows. Tables mark them, and the contrast is not fitted.
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets its faces to it, and the density uses it.
     min_probability : float, optional
         Probability from which a line is given its Burgers vector, from 0 to 1. The default is 0.75
-        for scans, 0.5 for images whose contrast is fitted, and 0.58 for other images, whose
-        signs need at least 0.75.
+        for scans and for images without tilts, 0.5 for images whose contrast is fitted, and 0.58
+        for other images, whose signs need at least 0.75.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -214,6 +229,7 @@ def reconstruct_series(
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
     >>> network = reconstruct_series(images, "Al", patterns=patterns)  # doctest: +SKIP
+    >>> network = reconstruct_series([a, b], "Fe", g=[(1, 1, 0), (2, 0, 0)])  # doctest: +SKIP
     >>> network = reconstruct_series(notes="notes.xlsx", crystal="Ni")  # doctest: +SKIP
     """
     if crystal is None:
@@ -236,6 +252,7 @@ def reconstruct_series(
         "collection_angle": collection_angle,
         "roi": roi,
         "mode": mode,
+        "points": find_saved_points(scans, notes) if points is None else points,
     }
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
     show, remarks = checks.wanted(show_progressbar), Remarks()
@@ -245,7 +262,15 @@ def reconstruct_series(
             if microscope is not None:
                 settings.update(reuse_calibration(microscope, signals[0], settings))
             return reconstruct_images(
-                signals, material, settings, min_probability, show, device, thickness, refine
+                signals,
+                material,
+                settings,
+                min_probability,
+                show,
+                device,
+                thickness,
+                refine,
+                lines_without_depth,
             )
 
     def from_scans() -> DislocationNetwork:
@@ -267,6 +292,7 @@ def reconstruct_series(
         if network.series is not None:
             _judge_network(network, remarks)
         arguments = settings | {"refine": refine, "microscope": microscope}
+        arguments["lines_without_depth"] = lines_without_depth or None
         if unused := [name for name in ONLY_FOR_IMAGES if arguments[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning

@@ -24,8 +24,8 @@ from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
-# images and no results of their fits, and 6 no verdicts.
-VERSION = 7
+# images and no results of their fits, 6 no verdicts, and 7 no lines without depths.
+VERSION = 8
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 

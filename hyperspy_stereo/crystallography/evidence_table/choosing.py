@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.answers import find_contradictions, list_answers
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Series, choose_recordings, is_in_fields
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
@@ -19,20 +19,9 @@ if TYPE_CHECKING:
 
 MAX_ARROW_DIFFERENCE_DEG = 15.0  # between recordings that share a column, and its arrow of g
 MAX_COLUMNS_WITHOUT_G = 6
+RESIDUAL_CLARITY = 0.3  # of a verdict, against a plain extinction
+MIN_MERIT_FRACTION = 0.3  # of the best example; a rare vector does not excuse less
 NEIGHBOURHOOD_PX = 16  # side of the cells of an image in which lines are neighbours
-
-
-def find_numbered_lines(network: DislocationNetwork, numbers: int | Sequence[int]) -> list[int]:
-    """Return the indices of the lines that figures print with some `numbers`."""
-    labels = labels_of(network)
-    given = np.ravel(numbers).tolist()
-    unknown = [number for number in given if type(number) is not int or number not in labels]
-    if unknown:
-        raise ValueError(
-            f"No line has the number {unknown[0]!r}. Give the numbers that plot_scans() prints on "
-            f"the {network.n_lines} lines, such as {labels[:2]}."
-        )
-    return [labels.index(number) for number in given]
 
 
 def check_indices(series: Series, indices: Sequence[int]) -> list[int]:
@@ -86,10 +75,13 @@ def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
     Whether the verdicts agree with a vector plays no part.
     """
     verdicts = line_verdicts(network)
-    judged_fraction = np.isin(verdicts, SHOWN + EXTINCT).mean(axis=1)
+    is_judged = np.isin(verdicts, SHOWN + EXTINCT)
+    clarity = np.where(verdicts == Verdict.RESIDUAL, RESIDUAL_CLARITY, is_judged).mean(axis=1)
+    clarity *= np.nan_to_num([answer.probability for answer in list_answers(network)], nan=1)
     lengths = network.line_lengths
     long_enough = np.quantile(lengths, 0.75)
-    merits = judged_fraction * _measure_free_fraction(network) * np.minimum(lengths, long_enough)
+    merits = clarity**2 * _measure_free_fraction(network) * np.minimum(lengths, long_enough)
+    is_contradicted = np.count_nonzero(find_contradictions(network), axis=1) > 0
     first_points = np.searchsorted(network.line_index, range(network.n_lines))
     vectors = np.nan_to_num(vectors_up_to_sign(network, first_points))
     ranked = np.argsort(-merits, kind="stable")
@@ -105,7 +97,10 @@ def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
         unsigned = tuple(uvw if is_positive(uvw) else -uvw)
         n_better_alike.append(n_with_vector[unsigned])
         n_with_vector[unsigned] += 1
-    order = np.lexsort([n_better_alike, ~has_vector[ranked]])
+    is_poor = (merits < MIN_MERIT_FRACTION * merits[ranked].max()) | ~vanishes
+    order = np.lexsort(
+        [np.array(n_better_alike), ~has_vector[ranked], is_poor[ranked], is_contradicted[ranked]]
+    )
     return sorted(ranked[order[:max_count]].tolist())
 
 

@@ -5,12 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import isnan
 
-from hyperspy_stereo.crystallography.evidence_table.rows import (
-    DISPUTED,
-    Entry,
-    Row,
-    list_footnotes,
-)
+from hyperspy_stereo.crystallography.evidence_table.rows import DISPUTED, Entry, Row, list_footnotes
 from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 
@@ -46,8 +41,9 @@ def _format_block(rows: Sequence[Row], heads: Sequence[str], columns: slice) -> 
     alignment = "rrc" + "l" * len(heads[columns])
     text = [rf"\noindent\begin{{tabular}}{{{alignment}}}", RULE, _join(titles), RULE]
     for row in rows:
-        vector = vector_text(row.burgers) if row.has_vector else row.burgers
-        probability = "" if isnan(row.probability) else f"{row.probability:.2f}"
+        labels, certainty = row.conclusion
+        vector = ", ".join(map(vector_text, labels)) or row.burgers
+        probability = "" if isnan(certainty) else f"{certainty:.2f}"
         entries = map(_format_entry, row.entries[columns])
         text.append(_join([str(row.number), vector + row.marks, probability, *entries]))
     return "\n".join([*text, r"\hline", r"\end{tabular}\par\smallskip"])

@@ -13,6 +13,13 @@ from hyperspy_stereo.crystal.indices import LARGEST_DENOMINATOR
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_typical
 from hyperspy_stereo.crystallography.structure.shapes import path_label, path_vector_up_to_sign
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.answers import (
+    UNDECIDED,
+    Answer,
+    find_contradictions,
+    label_vectors,
+    list_answers,
+)
 from hyperspy_stereo.lines.series.record import Choice, Series, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
@@ -28,8 +35,13 @@ if TYPE_CHECKING:
 
 BY_HAND = "*"
 DISPUTED = "†"
-FOOTNOTES = {BY_HAND: "set by hand", DISPUTED: "another image under this g disagrees"}
-UNDECIDED = "undecided"
+CONTRADICTED = "!"
+FOOTNOTES = {
+    BY_HAND: "set by hand",
+    DISPUTED: "another image under this g disagrees",
+    CONTRADICTED: "contradicts the vector",
+}
+MAX_LISTED_VECTORS = 3
 NONE_FITS = "none fits"
 
 
@@ -71,6 +83,8 @@ class Row:
         Probability of the vector as it is labelled; NaN unless the data have decided it.
     entries : list of Entry
         One entry for each column.
+    answer, remaining : Answer and list of str
+        What is decided, and the labels of its vectors.
     """
 
     line: int
@@ -79,11 +93,24 @@ class Row:
     marks: str
     probability: float
     entries: list[Entry]
+    answer: Answer
+    remaining: list[str]
 
     @property
     def has_vector(self) -> bool:
         """Whether `burgers` is a vector."""
         return self.burgers not in (UNDECIDED, NONE_FITS)
+
+    @property
+    def conclusion(self) -> tuple[list[str], float]:
+        """The labels of the vector, of a few vectors, or else of the class; and the probability."""
+        if self.has_vector:
+            return [self.burgers], self.probability
+        if 0 < len(self.remaining) <= MAX_LISTED_VECTORS:
+            return self.remaining, self.answer.probability
+        return [
+            self.answer.vector_class
+        ] if self.answer.vector_class else [], self.answer.class_probability
 
 
 def collect_rows(
@@ -95,6 +122,8 @@ def collect_rows(
     is_overruled = overruled(network)
     is_foreign = fits_no_candidate(network)
     is_chosen = choices_of(series) != Choice.FIT
+    is_contradicted = find_contradictions(network)
+    answers = list_answers(network)
     numbers = labels_of(network)
     paths = network.split_by_line(np.arange(len(network.points)))
 
@@ -108,6 +137,7 @@ def collect_rows(
         for column in columns:
             image = choose_typical(column, verdicts[line], is_overruled[line])
             marks = _mark_entry(verdicts[line, column], is_overruled[line, column])
+            marks += CONTRADICTED if is_contradicted[line, image] else ""
             g_dot_b = format_g_dot_b(series.reflections[image], uvw, is_sign_open)
             entries.append(Entry(image, Verdict(verdicts[line, image]), marks, g_dot_b))
 
@@ -118,7 +148,11 @@ def collect_rows(
                 probability += _probability_of(series, path[0], -uvw)
         burgers = label or (NONE_FITS if is_foreign[line] else UNDECIDED)
         marks = BY_HAND if is_chosen[path[0]] else ""
-        rows.append(Row(line, numbers[line], burgers, marks, probability, entries))
+        answer = answers[line]
+        remaining = label_vectors(answer, network.crystal_frame)
+        rows.append(
+            Row(line, numbers[line], burgers, marks, probability, entries, answer, remaining)
+        )
     return rows
 
 

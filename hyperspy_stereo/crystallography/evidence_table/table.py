@@ -8,22 +8,15 @@ from typing import TYPE_CHECKING
 
 import pandas as pd
 
-from hyperspy_stereo.crystallography.evidence_table.choosing import (
-    find_numbered_lines,
-    group_columns,
-)
+from hyperspy_stereo.crystallography.evidence_table.choosing import group_columns
 from hyperspy_stereo.crystallography.evidence_table.latex import format_latex
 from hyperspy_stereo.crystallography.evidence_table.rows import Entry, collect_rows
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.series.record import (
-    UNKNOWN_G,
-    reflection_labels,
-    scan_names,
-    series_of,
-)
+from hyperspy_stereo.lines.record.labels import find_numbered_lines
+from hyperspy_stereo.lines.series.record import UNKNOWN_G, reflection_labels, scan_names, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -48,6 +41,9 @@ def tabulate_evidence(
     ]
     table = pd.DataFrame(cells, columns=["line", "burgers", "probability", *heads]).round(2)
 
+    table["vectors"] = [", ".join(row.remaining) for row in rows]
+    table["class"] = [row.answer.vector_class for row in rows]
+    table["basis"] = [row.answer.basis for row in rows]
     if path is not None:
         path, suffix = path_to_write(path, (".csv", ".tex"))
         kinds.EVIDENCE_TABLE.check_target(path)

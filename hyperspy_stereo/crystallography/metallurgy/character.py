@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
@@ -23,7 +24,7 @@ def measure_character(network: DislocationNetwork) -> np.ndarray:
     vectors = network.split_by_line(vectors_up_to_sign(network) @ network.crystal_frame.cell)
     size = fitted_pixel_size(network)
     angles = [character_along(*each, size) for each in zip(network.lines, vectors, strict=True)]
-    return np.concatenate([np.zeros(0), *angles])
+    return np.where(lacks_depth(network), np.nan, np.concatenate([np.zeros(0), *angles]))
 
 
 def character_along(points: np.ndarray, burgers: np.ndarray, pixel_size: float) -> np.ndarray:

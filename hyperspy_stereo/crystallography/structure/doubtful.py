@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
@@ -51,6 +52,7 @@ def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
     """Yield each line that may be false or at a wrong depth, with a reason."""
     kind = kind_of(network)
     verdicts = line_verdicts(network)
+    is_depthless = find_depthless_lines(network)
     n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
     n_extinct = np.isin(verdicts, EXTINCT).sum(axis=1)
     for line, confidence in enumerate(network.split_by_line(network.confidence)):
@@ -58,7 +60,7 @@ def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
             yield line, f"has a confidence of only {confidence.mean():.2f}"
         if n_extinct[line] and n_shown[line] == 0:
             yield line, f"is clearly seen in no {kind.noun}"
-        elif n_extinct[line] and n_shown[line] == 1 and not kind.has_views:
+        elif n_extinct[line] and n_shown[line] == 1 and not (kind.has_views or is_depthless[line]):
             yield line, "is clearly seen in only one image"
 
 

@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import measure_diameters
 from hyperspy_stereo.lines.record.labels import add_label_column
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar
 from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
@@ -35,6 +36,10 @@ TABLE_COLUMNS = (
     *("azimuth", "inclination", "direction_error", "sigma", "confidence"),
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
+SPATIAL_COLUMNS = [
+    *("z", "z_min", "z_max", "sigma", "inclination", "direction", "direction_error"),
+    *("plane", "plane_error", "character"),
+]
 MATCH_COLUMNS = (
     "g_dot_b",
     "support",
@@ -142,7 +147,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
 
     rows, geometry = [], network.view_geometry
     diameters, diameter_errors = measure_diameters(network)
-    glides = judge_points(network, frame)
+    glides = {} if is_planar(network) else judge_points(network, frame)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row = describe_path(network, path, frame, glides)
         points = network.points[path]
@@ -185,6 +190,10 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     if np.isfinite(diameter_errors).any():
         columns.append("diameter_error")
     table = LineTable(rows, columns=columns)
+    if (is_depthless := find_depthless_lines(network)).any():
+        for name in table.columns.intersection(SPATIAL_COLUMNS):
+            table.loc[is_depthless, name] = "" if name in ("direction", "plane") else np.nan
+        table["has_depth"] = ~is_depthless
     add_label_column(table, network)
     table.attrs["units"] = network.units
     return table

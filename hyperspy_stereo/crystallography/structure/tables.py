@@ -17,17 +17,11 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 )
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
+from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
-from hyperspy_stereo.lines.series.open_signs import (
-    open_sign_vectors,
-    unsigned_label,
-)
-from hyperspy_stereo.lines.series.record import (
-    Choice,
-    choices_of,
-    scan_names,
-    series_of,
-)
+from hyperspy_stereo.lines.series.open_signs import open_sign_vectors, unsigned_label
+from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,
     fits_no_candidate,
@@ -91,6 +85,14 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     add_label_column(table, network)
     doubts = find_doubtful_lines(network)
     table["doubt"] = [doubts.get(line, "") for line in table.line]
+    answers = list_answers(network)
+    table["vectors"] = [", ".join(label_vectors(answer, frame)) for answer in answers]
+    table["vectors_probability"] = [answer.probability for answer in answers]
+    table["class"] = [answer.vector_class for answer in answers]
+    table["class_probability"] = [answer.class_probability for answer in answers]
+    table["basis"] = [answer.basis for answer in answers]
+    if (is_depthless := find_depthless_lines(network)).any():
+        table["has_depth"] = ~is_depthless
     return as_table(table, network.units)
 
 

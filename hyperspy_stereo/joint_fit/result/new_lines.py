@@ -9,6 +9,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.poses import measure_offsets
 from hyperspy_stereo.lines.series.record import NO_VERDICT
 from hyperspy_stereo.multiview.result.assembly import judge_on_images
 from hyperspy_stereo.multiview.visibility.appearance import NEIGHBOURHOOD_SIGMA_PX
@@ -30,12 +31,10 @@ def judge_new_lines(network: DislocationNetwork) -> None:
     distances, _ = cKDTree(points[is_new]).query(points, distance_upper_bound=radius)
     nearby = np.unique(network.line_index[distances < radius])
     lines = [points[network.line_index == line] for line in nearby]
-    visibility = np.column_stack(
-        [each.measure_visibility(np.vstack(lines)) for each in posed.images]
-    )
-    judgement = judge_on_images(
-        network, lines, posed.as_recordings(network.image_shape), visibility
-    )
+    offsets = measure_offsets(network)[np.isin(network.line_index, nearby)]
+    visibility = posed.measure_visibility(np.vstack(lines), offsets)
+    recordings = posed.as_recordings(network.image_shape)
+    judgement = judge_on_images(network, lines, recordings, visibility, offsets, np.ones((1, 1)))
     verdicts = series._verdicts.copy()
     verdicts[is_new] = judgement.verdicts[np.searchsorted(nearby, network.line_index[is_new])]
     network.series = replace(series, _verdicts=verdicts)

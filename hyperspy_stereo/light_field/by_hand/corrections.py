@@ -33,6 +33,7 @@ from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -301,8 +302,8 @@ def _warn_if_doubtful(
     if new.confidence.mean() < MIN_PROBABILITY:
         witness = kind_of(network).no_evidence
         fact = f"{witness} a line there (confidence {new.confidence.mean():.2f})"
-        _warn(network, number, f"{fact}, so its depth is a guess.")
-    elif is_right.mean() < MIN_PROBABILITY:
+        _warn(network, number, fact + ("." if is_planar(network) else ", so its depth is a guess."))
+    elif is_right.mean() < MIN_PROBABILITY and not is_planar(network):
         sigma = f"{np.median(new.sigma):.0f} {network.units}"
         _warn(network, number, f"The depth is unsure there: sigma is {sigma}.")
     scale = np.array([1, 1, DEPTH_WEIGHT]) / (MEETING_PX * cores.voxel_size)
@@ -326,7 +327,7 @@ def _warn_if_elsewhere(
     if in_image.max() > MEETING_PX * cores.voxel_size:
         fact = "The drawn line takes another path than the one that was deleted: draw it in steps."
         _warn(network, network.n_lines, fact)
-    elif (in_depth > 2 * drawn.sigma).any():
+    elif (in_depth > 2 * drawn.sigma).any() and not is_planar(network):
         distance = f"{in_depth.max():.0f} {network.units}"
         fact = f"The drawn line is up to {distance} from the depth of the one that was deleted."
         _warn(network, network.n_lines, fact)
@@ -335,5 +336,6 @@ def _warn_if_elsewhere(
 def _warn(network: DislocationNetwork, number: int, fact: str) -> None:
     """Warn about the line of an index, which may be that of the next to be added."""
     label = with_new_labels(labels_of(network), network.n_lines + 1)[number]
-    message = f"Line {label}: {fact} Look at its section; undo() takes the correction back."
+    pane = "crops" if is_planar(network) else "section"
+    message = f"Line {label}: {fact} Look at its {pane}; undo() takes the correction back."
     warnings.warn(message, ImageQualityWarning, stacklevel=6)

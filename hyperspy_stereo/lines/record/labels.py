@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+import numpy as np
+
 from hyperspy_stereo.provenance import stereo_entry
 
 if TYPE_CHECKING:
@@ -22,6 +24,19 @@ def labels_of(network: DislocationNetwork) -> list[int]:
     """Return the label of each line."""
     labels = list(stereo_entry(network, ENTRY, default=[]))
     return labels if len(labels) == network.n_lines else list(range(network.n_lines))
+
+
+def find_numbered_lines(network: DislocationNetwork, numbers: int | Sequence[int]) -> list[int]:
+    """Return the indices of the lines that figures print with some `numbers`."""
+    labels = labels_of(network)
+    given = np.ravel(numbers).tolist()
+    unknown = [number for number in given if type(number) is not int or number not in labels]
+    if unknown:
+        raise ValueError(
+            f"No line has the number {unknown[0]!r}. Give the numbers that plot_scans() prints on "
+            f"the {network.n_lines} lines, such as {labels[:2]}."
+        )
+    return [labels.index(number) for number in given]
 
 
 def with_new_labels(labels: Sequence[int], n_lines: int) -> list[int]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
@@ -52,6 +53,8 @@ def describe_handedness(network: DislocationNetwork) -> str:
     prediction = None if network.series is None else network.series.prediction
     if prediction is not None and prediction.passed is False:
         return "are not known: the check by prediction failed"
+    if is_planar(network):
+        return "are not known: the images have no tilts"
     record = series_record(network)
     if record.get("open"):
         return "are not settled: the sense of the holder or that of g is open"

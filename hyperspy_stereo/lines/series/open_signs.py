@@ -8,6 +8,7 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.record import is_by_geometry
 
@@ -28,7 +29,7 @@ def min_signed_probability(
     It is infinite while the mirror image or the sign of g is open. `min_probability` is that of
     ±b, by default as it is recorded.
     """
-    if len(series_entry(network, "open", ())):
+    if len(series_entry(network, "open", ())) or is_planar(network):
         return np.inf
     if min_probability is None:
         min_probability = series_entry(network, "min_probability", 0.0)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.geometry.affine import invert_affine
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.kinds import series_entry
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
     poses = np.reshape(recorded, (-1, 3, 4))
     positions = moved_points(poses[:, :2].reshape(-1, 4), network.points_in_scan)
     errors = np.abs(positions - network.series.positions.reshape(positions.shape))
-    return poses if errors.max(initial=0) < MAX_ERROR_PX else None
+    return poses if errors[~lacks_depth(network)].max(initial=0) < MAX_ERROR_PX else None
 
 
 def stored_part(network: DislocationNetwork) -> tuple[tuple[int, int], np.ndarray] | None:
@@ -56,6 +57,16 @@ def positions_in_scans(network: DislocationNetwork, points: np.ndarray) -> np.nd
     design = np.column_stack([network.points_in_scan, np.ones(n_points)])
     affine = np.linalg.lstsq(design, network.series.positions.reshape(n_points, 2 * n_scans))[0]
     return moved_points(affine.T, points).reshape(-1, n_scans, 2)
+
+
+def measure_offsets(network: DislocationNetwork) -> np.ndarray:
+    """Return the px (N, S, 2) by which the images show lines without depths beside their poses."""
+    assert network.series is not None
+    offsets = np.zeros(network.series.positions.shape)
+    if (is_meant := lacks_depth(network)).any():
+        expected = positions_in_scans(network, network.points_in_scan[is_meant])
+        offsets[is_meant] = network.series.positions[is_meant] - expected
+    return offsets
 
 
 def moved_points(pose: np.ndarray, points: np.ndarray) -> np.ndarray:

@@ -12,6 +12,7 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
@@ -30,6 +31,7 @@ OF_VERDICTS = {
     "_verdicts_by_hand": NO_VERDICT,
     "_original_probability": 0,
     "_is_foreign": 0,
+    "_lacks_depth": 0,
 }
 LATER_PER_POINT = ("is_open", "chosen_by", *OF_VERDICTS)
 # Files may lack these.
@@ -123,6 +125,7 @@ class Series:
     _verdicts_by_hand: np.ndarray | None = None  # likewise
     _original_probability: np.ndarray | None = None  # (N, K), before any verdict by hand
     _is_foreign: np.ndarray | None = None  # (N,), 1 where the contrast contradicts all candidates
+    _lacks_depth: np.ndarray | None = None  # (N,), 1 where z is only that of the middle plane
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -201,6 +204,7 @@ class Series:
             _verdicts_by_hand=read_table("verdicts_by_hand", n_scans),
             _original_probability=read_table("original_probability", len(candidates)),
             _is_foreign=arrays.get(f"{PREFIX}is_foreign"),
+            _lacks_depth=arrays.get(f"{PREFIX}lacks_depth"),
         )
 
     def __repr__(self) -> str:
@@ -232,6 +236,11 @@ def is_by_geometry(network: DislocationNetwork) -> bool:
     return series_entry(network, "courses") == "geometry"
 
 
+def step_units(network: DislocationNetwork) -> str:
+    """Return the unit of the ``steps`` of a series: "nm", or "px" for images without a scale."""
+    return "px" if is_planar(network) and network.units == "px" else "nm"
+
+
 def recording_noun(network: DislocationNetwork) -> str:
     """Return what texts call one recording of a series: "image" or "scan"."""
     return kind_of(network).noun
@@ -255,7 +264,7 @@ def depths_to_show(network: DislocationNetwork) -> tuple[np.ndarray, str]:
     depths = network.points[:, 2]
     if not is_by_geometry(network) or network.n_lines == 0:
         return depths, "depth z"
-    depths = depths - network.points[:, :2] @ series_entry(network, "foil_slope")
+    depths = depths - network.points[:, :2] @ series_entry(network, "foil_slope", (0, 0))
     return depths - np.median(depths), "depth in the foil"
 
 

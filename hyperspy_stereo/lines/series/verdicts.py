@@ -32,6 +32,8 @@ class Verdict(IntEnum):
     OVERLAPPED = 4
     OUTSIDE = 5
     BEND_CONTOUR = 6
+    FAINT_AREA = 7
+    UNCLEAR = 8
 
     @property
     def label(self) -> str:

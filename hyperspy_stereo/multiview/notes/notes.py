@@ -70,7 +70,7 @@ class Notes:
         g_azimuth: Any,
         holder_angles: Any,
         holder_axis: Any,
-        has_patterns: bool = False,
+        needs_arrows: bool = True,
     ) -> Notes:
         """Return the notes of a user's arguments, or raise ValueError with the image's name."""
         given = {
@@ -80,7 +80,7 @@ class Notes:
             "holder_angles": holder_angles,
         }
         entries = {key: one_per_image(value, key, len(names)) for key, value in given.items()}
-        if missing := list_missing(names, g, g_azimuth, holder_angles, has_patterns):
+        if missing := list_missing(names, g, g_azimuth, holder_angles, needs_arrows):
             wanted = "; and ".join(missing)
             raise ValueError(f"The notes of the images are incomplete. Give {wanted}.")
         holder = _checked_holder(holder_axis)
@@ -222,11 +222,11 @@ def checked_holder_angles(entry: Any) -> tuple[float, float]:
 
 
 def list_missing(
-    names: Sequence[str], g: Any, g_azimuth: Any, holder_angles: Any, has_patterns: bool = False
+    names: Sequence[str], g: Any, g_azimuth: Any, holder_angles: Any, needs_arrows: bool = True
 ) -> list[str]:
     """Return a phrase for each argument that lacks entries, with the names of their images."""
     count = len(names)
-    needs_arrow = [not (has_patterns or hkl is None) for hkl in one_per_image(g, "g", count)]
+    needs_arrow = [needs_arrows and hkl is not None for hkl in one_per_image(g, "g", count)]
     needs = {
         "g_azimuth": (g_azimuth, needs_arrow),
         "holder_angles": (holder_angles, [True] * count),

@@ -29,19 +29,20 @@ class Reading(NamedTuple):
     keeps_arrow_sense: bool = True
 
 
-def fit_axis_to_arrows(notes: Notes, crystal: Crystal, wavelength: float) -> Axis | None:
-    """Return the only axis about which the tilts keep each g excited; None if there is no one."""
+def fit_axes_to_arrows(notes: Notes, crystal: Crystal, wavelength: float) -> list[Axis]:
+    """Return the distinct axes about which the tilts keep each g excited, the best first."""
     beta_signs = (1.0, -1.0) if notes.has_two_tilts else (1.0,)
     fits = []
     for start, beta_sign in product(np.arange(0, 180, GRID_STEP_DEG), beta_signs):
         trial = notes.with_axis(Axis(start, beta_sign), GRID_STEP_DEG)
         for indexing in find_indexings(trial.indexed, crystal, wavelength):
             fits.append((indexing.chi2, Axis(start + indexing.axis_error, beta_sign)))
-    if not fits:
-        return None
-    best_chi2, best = min(fits)
-    rivals = [axis for chi2, axis in fits if chi2 < best_chi2 + RIVAL_MARGIN_CHI2]
-    return best if all(best.is_near(axis, SAME_AXIS_DEG) for axis in rivals) else None
+    axes: list[Axis] = []
+    for chi2, axis in sorted(fits):
+        is_new = not any(axis.is_near(other, SAME_AXIS_DEG) for other in axes)
+        if is_new and chi2 < min(fits)[0] + RIVAL_MARGIN_CHI2:
+            axes.append(axis)
+    return axes
 
 
 def choose_sense(notes: Notes, crystal: Crystal, wavelength: float) -> Notes:

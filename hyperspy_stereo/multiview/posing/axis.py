@@ -6,7 +6,7 @@ axis and its opposite fit alike, with mirror images of the foil.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
@@ -16,9 +16,18 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.multiview.notes.holder import Axis, axis_difference
 from hyperspy_stereo.multiview.notes.notes import Notes
-from hyperspy_stereo.multiview.posing.bundle import MIN_CELL_PX, field_size
+from hyperspy_stereo.multiview.overlay.links import Links
+from hyperspy_stereo.multiview.overlay.marks import Marks
+from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.posing.bundle import (
+    MIN_CELL_PX,
+    START_THICKNESSES_NM,
+    field_size,
+    pose_bundle,
+)
 from hyperspy_stereo.multiview.posing.placing import choose_core, has_parallax
 from hyperspy_stereo.multiview.posing.rays import FlatViews, Guess
+from hyperspy_stereo.multiview.posing.resection import measure_support
 from hyperspy_stereo.multiview.posing.shifts import search_shifts
 from hyperspy_stereo.multiview.posing.warps import fit_thickness, fit_warps
 from hyperspy_stereo.multiview.views.line_view import LineView
@@ -35,6 +44,7 @@ SCORE_SIGMA = 3.0  # by which the fits of equally good axes scatter
 SCORE_SIGMA_FRACTION = 0.025  # of the score, in addition
 USABLE_SIGMAS = 0.4
 SURE_SIGMAS = 2.5
+MIN_SUPPORT_RATIO = 1.08  # of the lines under the best of a few axes, against the next
 
 
 class AxisFit(NamedTuple):
@@ -92,6 +102,41 @@ def fit_holder_axis(
     margin = best.score - max(trial.score for trial in rivals)
     sigma = np.hypot(SCORE_SIGMA, SCORE_SIGMA_FRACTION * best.score)
     return AxisFit(Axis(float(best.axis.azimuth % 180), best.axis.beta_sign), float(margin / sigma))
+
+
+def choose_holder_axis(
+    views: Sequence[LineView],
+    pixel_size: float,
+    trials: Sequence[Notes],
+    groups: np.ndarray,
+    marks: Mapping[int, Marks],
+) -> Axis | None:
+    """Return the axis of those notes under which whole lines fit best; None if that is not clear.
+
+    A few lines fit somewhere under any axis, so that the views are first laid on each other.
+    """
+    rotations = trials[0].cradles()
+    usable = np.flatnonzero([bool(view.curves) for view in views])
+    if not has_parallax(rotations[usable]):
+        return None
+    core = usable[choose_core(rotations[usable], groups[usable])]
+    anchors = Links(views, rotations, marks).anchor(core.tolist())
+    linked = list(anchors)
+    if len(linked) < 3:  # two views give lines under any axis
+        return None
+    own_views = [views[index] for index in linked]
+    thicknesses = np.divide(START_THICKNESSES_NM, pixel_size).tolist()
+    positions = np.array(list(anchors.values()))
+
+    def measure(notes: Notes) -> float:
+        noted = notes.cradles()[linked]
+        bundle = pose_bundle(own_views, noted, groups[linked], thicknesses, positions)
+        posed = zip(own_views, bundle.cameras, strict=True)
+        return sum(measure_support(view, Polylines(bundle.lines), camera) for view, camera in posed)
+
+    supports = in_threads(measure, trials)
+    second, best = np.argsort(supports)[-2:]
+    return trials[best].axis if supports[best] > MIN_SUPPORT_RATIO * supports[second] else None
 
 
 def _rotated(axis: Axis, angle: float) -> Axis:

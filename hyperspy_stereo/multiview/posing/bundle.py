@@ -60,10 +60,11 @@ def guess_poses(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
+    anchors: np.ndarray | None = None,
 ) -> tuple[np.ndarray, Guess]:
     """Return the cameras and the guess that fit the rays of some views best."""
     field = field_size(views)
-    flat, starts = _search_coarsely(views, rotations, groups, thicknesses)
+    flat, starts = _search_coarsely(views, rotations, groups, thicknesses, anchors)
 
     def fit(guess: Guess) -> tuple[float, Guess]:
         return fit_warps(flat, fit_thickness(flat, guess))
@@ -116,6 +117,7 @@ def _search_coarsely(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
+    anchors: np.ndarray | None = None,
 ) -> tuple[FlatViews, list[Guess]]:
     field = field_size(views)
     cell = max(field / COARSE_CELLS, MIN_CELL_PX)
@@ -124,7 +126,7 @@ def _search_coarsely(
         cell = SMALL_FIELD_CELL_PX
         effort = SMALL_FIELD_EFFORT
         thicknesses = [factor * min(thicknesses) for factor in SMALL_FIELD_THICKNESS_FACTORS]
-    flat = FlatViews(views, rotations, groups, cell)
+    flat = FlatViews(views, rotations, groups, cell, anchors)
     possible = np.unique(np.minimum(thicknesses, MAX_THICKNESS_PER_FIELD * field))
     return flat, search_shifts(flat, possible.tolist(), effort)[: effort * N_GUESSES]
 
@@ -134,9 +136,13 @@ def pose_bundle(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
+    anchors: np.ndarray | None = None,
 ) -> Bundle:
-    """Pose views by their noted rotations (S, 3, 3); the search begins at some thicknesses, px."""
-    cameras, guess = guess_poses(views, rotations, groups, thicknesses)
+    """Pose views by their noted rotations (S, 3, 3); the search begins at some thicknesses, px.
+
+    It stays near the `anchors` (S, 2), which are about the same point of the foil in each view.
+    """
+    cameras, guess = guess_poses(views, rotations, groups, thicknesses, anchors)
     faces = guess.faces.widened(max(FACE_MARGIN_PX, FACE_MARGIN_FRACTION * guess.thickness))
     evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
     curves = [view.curves[: count_sampled_curves(views)] for view in views]

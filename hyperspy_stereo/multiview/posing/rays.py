@@ -80,6 +80,8 @@ class FlatViews:
     ----------
     parallax : (S, 2) ndarray
         Movement of a point in each flattened view, per depth.
+    rough_shifts : (S, 2) ndarray or None
+        The flattened `anchors`, which are about the same point of the foil in each view.
     excess : (S, directions, n, n) float32 ndarray
         The likelihood of a line against chance, less 1. The origin is in the cell `radius`.
     sources, directions, weights : (R,) ndarray
@@ -89,11 +91,19 @@ class FlatViews:
     """
 
     def __init__(
-        self, views: Sequence[LineView], rotations: np.ndarray, groups: np.ndarray, cell: float
+        self,
+        views: Sequence[LineView],
+        rotations: np.ndarray,
+        groups: np.ndarray,
+        cell: float,
+        anchors: np.ndarray | None = None,
     ) -> None:
         self.cell = cell
         self._centred = unshifted_cameras(rotations)
         self._centred[:, :, 3] = [view.size / 2 for view in views]
+        self.rough_shifts = None
+        if anchors is not None:
+            self.rough_shifts = np.array(list(map(back_project, self._centred, anchors)))[:, :2]
         self.parallax = np.linalg.solve(rotations[:, :2, :2], rotations[:, :2, 2:])[..., 0]
         self.radius = int(0.55 * max(view.size.max() for view in views) / cell) + 2
         visibility = np.where(groups[:, None] == groups, SAME_G_VISIBILITY, OTHER_G_VISIBILITY)

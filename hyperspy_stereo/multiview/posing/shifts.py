@@ -8,15 +8,11 @@ from itertools import chain, product
 import numpy as np
 from scipy import fft, ndimage
 
-from hyperspy_stereo.multiview.posing.rays import (
-    N_DIRECTIONS,
-    OTHER_G_VISIBILITY,
-    FlatViews,
-    Guess,
-)
+from hyperspy_stereo.multiview.posing.rays import N_DIRECTIONS, OTHER_G_VISIBILITY, FlatViews, Guess
 from hyperspy_stereo.threads import in_threads
 
 MAX_SHIFT_FRACTION = 0.5  # of the field, from the views that are placed
+MAX_ANCHORED_FRACTION = 0.06  # the same from a shift that is roughly known
 N_PAIR_PEAKS = 6
 N_PEAKS = 3
 BEAM_VIEWS = 32  # the width of the beam times the number of views
@@ -62,6 +58,8 @@ class _ShiftSearch:
         self._flat = flat
         self._max_shift = int(2 * MAX_SHIFT_FRACTION * flat.radius)
         self._side = fft.next_fast_len(2 * flat.radius + self._max_shift, real=True)
+        if flat.rough_shifts is not None:
+            self._max_shift = int(2 * MAX_ANCHORED_FRACTION * flat.radius)
         log_odds = np.log1p(OTHER_G_VISIBILITY * flat.excess)
         # Without their mean, a small overlap would be better than a large one.
         in_view = flat.excess != 0
@@ -92,7 +90,11 @@ class _ShiftSearch:
     def extend(self, guess: Guess, view: int, n_peaks: int) -> list[tuple[float, Guess]]:
         """Return the scores and guesses for the likeliest shifts of a further view."""
         flat = self._flat
-        centred = guess.with_shift(view, guess.warps[list(guess.placed), :, 2].mean(axis=0))
+        placed = list(guess.placed)
+        expected = guess.warps[placed, :, 2].mean(axis=0)
+        if flat.rough_shifts is not None:
+            expected += flat.rough_shifts[view] - flat.rough_shifts[placed].mean(axis=0)
+        centred = guess.with_shift(view, expected)
         depths = flat.list_depths(guess.thickness)
         rays = np.flatnonzero(np.isin(flat.sources, guess.placed))
         sources = flat.sources[rays]

@@ -7,19 +7,25 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 from scipy import ndimage
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.further_reflections import list_reachable
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.light_field.by_hand.change import from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.answers import name_classes
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
-from hyperspy_stereo.lines.series.record import Series, series_record
-from hyperspy_stereo.multiview.polylines import Polylines, resample
+from hyperspy_stereo.lines.series.record import Series, is_by_geometry, series_record
+from hyperspy_stereo.multiview.polylines import Polylines, interpolate_along, resample
 from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.multiview.visibility.extinctions import (
+    heed_extinctions,
+    pool_inseparable,
+    weigh_extinctions,
+)
 from hyperspy_stereo.multiview.visibility.foreign import find_foreign_lines, measure_misfits
 from hyperspy_stereo.multiview.visibility.judging import Judgement, judge_lines
 from hyperspy_stereo.threads import in_threads
@@ -46,6 +52,10 @@ class Segment:
         What each recording gives by itself; NaN if that is unsure.
     junctions : (2,) ndarray
         Probability of the junction at each end; 0 for none.
+    offsets : (m, S, 2) ndarray or None
+        For a line without a depth, the px by which each image shows it beside its points.
+    trust : (S,) ndarray or float
+        From 0 to 1; how sure its position in each image is.
     """
 
     points: np.ndarray
@@ -55,6 +65,8 @@ class Segment:
     burgers: np.ndarray
     g_dot_b: np.ndarray
     junctions: np.ndarray
+    offsets: np.ndarray | None = None
+    trust: np.ndarray | float = 1.0
 
 
 @dataclass(frozen=True, eq=False)
@@ -107,6 +119,9 @@ def assemble_segments(
     ends = np.column_stack([sizes.cumsum() - sizes, sizes.cumsum() - 1])
     junctions[ends] = [segment.junctions for segment in segments]
 
+    offsets = stack_offsets(segments)
+    lacks_depth = np.array([each.offsets is not None for each in segments], np.uint8)
+
     units_per_nm = template.view_geometry.scan_step / recordings.pixel_size
     network = template.replaced(
         points=from_scan(template, units_per_nm * moved_points(recordings.to_first, points)),
@@ -123,13 +138,14 @@ def assemble_segments(
         steps=recordings.steps,
         shapes=recordings.shapes,
         shared_fraction=recordings.shared_fraction,
-        positions=project_points(recordings.poses, points).astype(np.float32),
+        positions=(project_points(recordings.poses, points) + offsets).astype(np.float32),
         visibility=visibility.astype(np.float32),
         g_dot_b=np.array([each.g_dot_b for each in segments], np.float32)[line_index],
         candidates=candidates,
         probability=np.array([each.probability for each in segments], np.float32)[line_index],
         junctions=junctions,
         images=recordings.images,
+        _lacks_depth=lacks_depth[line_index] if lacks_depth.any() else None,
     )
     from_pixels = inverse_pose(recordings.to_first / recordings.pixel_size)
     poses = recordings.poses @ np.vstack([from_pixels, [0, 0, 0, 1]])
@@ -139,8 +155,21 @@ def assemble_segments(
     network.note(Series=record)
     if not kind_of(network).has_views:
         lines = [segment.points for segment in segments]
-        _add_judgement(network, judge_on_images(network, lines, recordings, visibility))
+        trust = np.array([each.trust * np.ones(len(poses)) for each in segments])
+        judgement = judge_on_images(network, lines, recordings, visibility, offsets, trust)
+        _add_judgement(network, judgement)
     return network
+
+
+def stack_offsets(segments: Sequence[Segment]) -> np.ndarray:
+    """Return the `offsets` (N, S, 2) of the points of all segments; 0 for those with depths."""
+    n_recordings = len(segments[0].g_dot_b)
+    return np.vstack(
+        [
+            np.zeros((len(each.points), n_recordings, 2)) if each.offsets is None else each.offsets
+            for each in segments
+        ]
+    )
 
 
 def judge_on_images(
@@ -148,14 +177,23 @@ def judge_on_images(
     lines: Sequence[np.ndarray],
     recordings: Recordings,
     visibility: np.ndarray,
+    offsets: np.ndarray,
+    trust: np.ndarray,
 ) -> Judgement:
-    """Judge lines of the common frame, with a `visibility` (N, S), on the images of a network."""
+    """Judge lines of the common frame, with a `visibility` (N, S), on the images of a network.
+
+    The `offsets` (N, S, 2) and the `trust` (L, S) are those of their segments.
+    """
     working_pixel = series_entry(network, "working_pixel_nm", FITTED_WORKING_PIXEL_NM)
     modes = series_entry(network, "mode", ["BF-STEM"] * len(recordings.images))
     resampled = Polylines([resample(line / working_pixel) for line in lines])
     points = working_pixel * resampled.points
-    positions = project_points(recordings.poses, points)
-    detection = visibility[cKDTree(np.vstack(lines)).query(points)[1]]
+    stacked = Polylines(lines)
+    indices = stacked.split(np.arange(len(stacked.points)))
+    steps = np.concatenate(list(map(interpolate_along, lines, indices, resampled.split(points))))
+    nearest = np.rint(steps).astype(int)
+    positions = project_points(recordings.poses, points) + offsets[nearest]
+    detection = visibility[nearest]
 
     def measure_image(index: int) -> Appearance:
         zoom = recordings.steps[index] / working_pixel
@@ -169,7 +207,7 @@ def judge_on_images(
         )
 
     appearance = Appearance.stack(in_threads(measure_image, range(len(recordings.images))))
-    return judge_lines(appearance, resampled, modes, recordings.reflections)
+    return judge_lines(appearance, resampled, modes, recordings.reflections, trust.T)
 
 
 def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
@@ -178,8 +216,11 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
     assert series is not None and network.burgers is not None
     misfits = measure_misfits(network, judgement.margins)
     foreign = find_foreign_lines(misfits, network.line_lengths)
-    probability = series.probability * foreign.credit[line_index, None].astype(np.float32)
+    of_lines = _weigh_verdicts(network, judgement) * foreign.credit[:, None]
+    probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
+    if is_by_geometry(network) and is_signed.any():
+        is_signed &= probability.argmax(axis=1) == series.probability.argmax(axis=1)
     network.burgers = np.where(is_signed[:, None], network.burgers, np.nan)
     network.series = replace(
         series,
@@ -188,6 +229,22 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
         _is_foreign=foreign.is_foreign[line_index].astype(np.uint8),
     )
     network.note(Series=series_record(network) | {"foreign_fraction": foreign.fraction})
+
+
+def _weigh_verdicts(network: DislocationNetwork, judgement: Judgement) -> np.ndarray:
+    """Return the probabilities (L, K) of the vectors, as far as the extinctions support them."""
+    series, frame = network.series, network.crystal_frame
+    assert series is not None
+    probability = series.probability[np.searchsorted(network.line_index, range(network.n_lines))]
+    if frame is None or not is_by_geometry(network):
+        return probability
+    known = judgement.margins, series.reflections, series.candidates
+    if frame.hexagonal:  # the law of the contrast, which is mostly that of cubic metals, errs there
+        probability = heed_extinctions(probability, *known)
+        probability = pool_inseparable(probability, *known, name_classes(series.candidates, frame))
+    is_depthless = find_depthless_lines(network)
+    probability[is_depthless] = weigh_extinctions(*known)[is_depthless]
+    return probability
 
 
 def project_points(poses: np.ndarray, points: np.ndarray) -> np.ndarray:

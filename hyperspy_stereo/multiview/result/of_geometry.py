@@ -15,12 +15,20 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.selection import selected_part
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, line_verdicts
 from hyperspy_stereo.multiview.cameras import back_project, beam_directions
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import resample
 from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.multiview.result.assembly import Segment, assemble_segments
+from hyperspy_stereo.multiview.result.assembly import Segment, assemble_segments, stack_offsets
+from hyperspy_stereo.multiview.result.of_tracks import (
+    list_depthless_segments,
+    measure_depthless_length,
+)
 from hyperspy_stereo.multiview.result.posed_images import PosedImage, PosedImages
 from hyperspy_stereo.multiview.views.detecting import whole_box
 from hyperspy_stereo.multiview.views.line_view import LineView
@@ -115,6 +123,7 @@ def network_of_geometry(
     images: Sequence[RecordedImage],
     record: dict[str, Any],
     junctions: np.ndarray | None = None,
+    includes_depthless: bool = False,
 ) -> DislocationNetwork:
     """Return the named lines, the longest first, in nm from the first pixel of the first image.
 
@@ -132,6 +141,8 @@ def network_of_geometry(
         Entries of ``metadata.Stereo.Series``, with "min_probability" among them.
     junctions : (M, 2) ndarray, optional
         Probability of a junction at both ends of each named stretch.
+    includes_depthless : bool
+        Whether the lines of the images that have got no depth follow the others.
 
     Raises
     ------
@@ -143,6 +154,32 @@ def network_of_geometry(
             "No line is found in more than one image. Check mode, holder_angles and holder_axis, "
             "and that the images show dislocations."
         )
+    of_foil = {"thickness_nm": posed.measure_thickness(), "foil_slope": posed.measure_slope()}
+    template = make_template(posed, images, record | of_foil)
+    foils = [image.foil for image in posed.images if image.foil is not None]
+    if foils and posed.crystal_to_foil is not None:
+        rotation, _ = linalg.polar(posed.images[0].pose[:, :3])
+        cell = posed.crystal.direct @ (rotation @ posed.crystal_to_foil).T
+        template.crystal_frame = replace(CrystalFrame.of_foil(foils[0]), cell=cell)
+    segments = list_named_segments(geometry, named, posed.images[0].step, record["min_probability"])
+    if junctions is not None:
+        segments = [
+            replace(segment, junctions=at_ends)
+            for segment, at_ends in zip(segments, junctions, strict=True)
+        ]
+    segments.sort(key=lambda segment: -arc_length(segment.points)[-1])
+    if includes_depthless:
+        segments += list_depthless_segments(geometry, posed, len(named.candidates))
+    else:
+        length = measure_depthless_length(geometry, posed)
+        template.note(Series=series_record(template) | {"length_without_depth_px": length})
+    return drop_unseen_lines(assemble_on_images(template, segments, named.candidates, posed, None))
+
+
+def make_template(
+    posed: PosedImages, images: Sequence[RecordedImage], record: dict[str, Any]
+) -> DislocationNetwork:
+    """Return a network without lines that has the frame of the first image, and a record."""
     template = DislocationNetwork(
         np.zeros((0, 3)),
         [],
@@ -151,31 +188,29 @@ def network_of_geometry(
         incidence=NOMINAL_INCIDENCE_MRAD,
         image_shape=images[0].original_shape,
     )
-    foils = [image.foil for image in posed.images if image.foil is not None]
-    if foils and posed.crystal_to_foil is not None:
-        rotation, _ = linalg.polar(posed.images[0].pose[:, :3])
-        cell = posed.crystal.direct @ (rotation @ posed.crystal_to_foil).T
-        template.crystal_frame = replace(CrystalFrame.of_foil(foils[0]), cell=cell)
     steps = np.array([image.step for image in posed.images])
     given_steps = [image.step / image.binning for image in images]
     of_geometry = {
         "kind": "images",
         "courses": "geometry",
         "binning": np.rint(steps / given_steps).astype(int),
-        "working_pixel_nm": geometry.pixel_size,
-        "thickness_nm": posed.measure_thickness(),
-        "foil_slope": posed.measure_slope(),
+        "working_pixel_nm": posed.working_pixel,
     }
     sources = [name for image in images for name in image.sources]
     template.note(version=__version__, sources=sources, Series=record | of_geometry)
-    segments = list_named_segments(geometry, named, steps[0], record["min_probability"])
-    if junctions is not None:
-        segments = [
-            replace(segment, junctions=at_ends)
-            for segment, at_ends in zip(segments, junctions, strict=True)
-        ]
-    segments.sort(key=lambda segment: -arc_length(segment.points)[-1])
-    return assemble_on_images(template, segments, named.candidates, posed, None)
+    return template
+
+
+def drop_unseen_lines(network: DislocationNetwork) -> DislocationNetwork:
+    """Return a network without the lines that lack a depth, and have only residual contrast."""
+    assert network.series is not None
+    verdicts = line_verdicts(network)
+    detected = network.split_by_line(np.nan_to_num(network.series.visibility))
+    clearest = [along_line.sum(axis=0).argmax() for along_line in detected]
+    is_seen = np.isin(verdicts, SHOWN).any(axis=1)
+    is_seen |= ~np.isin(verdicts[range(network.n_lines), clearest], EXTINCT)
+    is_kept = is_seen[network.line_index] | ~lacks_depth(network)
+    return network if is_kept.all() else selected_part(network, is_kept, "faint in all images")
 
 
 def add_prediction(network: DislocationNetwork, posed: PosedImages, prediction: Prediction) -> None:
@@ -219,9 +254,7 @@ def assemble_on_images(
     """Return the result of `assemble_segments` with its posed images, open ends and check."""
     assert template.image_shape is not None
     points = np.vstack([segment.points for segment in segments])
-    visibility = np.column_stack(
-        in_threads(lambda image: image.measure_visibility(points), posed.images)
-    )
+    visibility = posed.measure_visibility(points, stack_offsets(segments))
     recordings = posed.as_recordings(template.image_shape)
     network = assemble_segments(template, segments, candidates, recordings, visibility)
     assert network.series is not None

@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
 from hyperspy_stereo.multiview.cameras import back_project, beam_directions
@@ -23,6 +24,7 @@ from hyperspy_stereo.multiview.result.assembly import Recordings, project_points
 from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.multiview.result.open_ends import find_open_ends
 from hyperspy_stereo.multiview.slab import Slab
+from hyperspy_stereo.threads import in_threads
 
 N_COLUMNS = 64  # along each side of an image, at which the faces are sampled
 N_DEPTHS = 8  # in each of these columns
@@ -53,7 +55,9 @@ class PosedImage:
     mode : str
         The imaging mode.
     foil : FoilOrientation or None
-        Orientation of the crystal in the image; None if its g is not known.
+        Orientation of the crystal in the image; None if its g or its tilt is not known.
+    noted_g, noted_azimuth : (int, int, int) and float
+        The reflection and its direction in degrees, for an image without an orientation.
     """
 
     intensity: np.ndarray
@@ -64,6 +68,8 @@ class PosedImage:
     pose: np.ndarray
     mode: str
     foil: FoilOrientation | None
+    noted_g: tuple[int, ...] = (0, 0, 0)
+    noted_azimuth: float = np.nan
 
     @property
     def to_pixels(self) -> np.ndarray:
@@ -92,9 +98,11 @@ class PosedImage:
             mode=self.mode,
         )
 
-    def measure_visibility(self, points: np.ndarray) -> np.ndarray:
+    def measure_visibility(
+        self, points: np.ndarray, offsets: np.ndarray | float = 0.0
+    ) -> np.ndarray:
         """Return the probability (n,) of a line at points (n, 3); NaN off the valid pixels."""
-        pixels = moved_points(self.to_pixels[:2], points)
+        pixels = moved_points(self.to_pixels[:2], points) + offsets
         is_inside = nearest_values(np.pad(self.is_valid, 1), pixels + 1)
         return np.where(is_inside, LineMap(self.line_map, 1.0).presence_at(pixels), np.nan)
 
@@ -176,7 +184,7 @@ class PosedImages:
         arrays = series._posed_arrays
         images = []
         for number, intensity in enumerate(series.images):
-            has_g = series.reflections[number].any()
+            has_foil = f"orientation{number}_g" in arrays
             image = PosedImage(
                 intensity=intensity,
                 is_valid=arrays[f"is_valid{number}"],
@@ -185,7 +193,9 @@ class PosedImages:
                 corner=arrays["corners"][number],
                 pose=arrays["poses"][number],
                 mode=str(arrays["modes"][number]),
-                foil=restore_orientation(f"orientation{number}", arrays) if has_g else None,
+                foil=restore_orientation(f"orientation{number}", arrays) if has_foil else None,
+                noted_g=tuple(series.reflections[number]),
+                noted_azimuth=series.azimuths[number],
             )
             images.append(image)
         return cls(
@@ -198,6 +208,24 @@ class PosedImages:
             pixel_size=float(arrays["pixel_size"]),
             working_pixel=float(arrays["working_pixel"]),
         )
+
+    @property
+    def poses(self) -> np.ndarray:
+        """The affine maps (S, 3, 4) from the foil to the px of each image."""
+        return np.array([image.to_pixels for image in self.images])
+
+    def measure_visibility(self, points: np.ndarray, offsets: np.ndarray) -> np.ndarray:
+        """Return the probability (n, S) of a line at some `offsets` (n, S, 2) in px from points."""
+
+        def measure(index: int) -> np.ndarray:
+            return self.images[index].measure_visibility(points, offsets[:, index])
+
+        return np.column_stack(in_threads(measure, range(len(self.images))))
+
+    def covers(self, points: np.ndarray) -> float:
+        """Return the fraction of some points (n, 3) that are in the searched region."""
+        pixels = moved_points(self.images[0].to_pixels[:2], points)
+        return float(nearest_values(np.pad(self.region, 1), pixels + 1).mean())
 
     def points_of(self, network: DislocationNetwork) -> np.ndarray:
         """Return the points of a network in the frame of the foil."""
@@ -217,7 +245,7 @@ class PosedImages:
 
     def as_recordings(self, image_shape: tuple[int, int]) -> Recordings:
         """Return what the assembly needs; the first image was given with some `image_shape`."""
-        poses = np.array([image.to_pixels for image in self.images])
+        poses = self.poses
         shapes = np.array([image.intensity.shape for image in self.images])
         foils = [image.foil for image in self.images]
 
@@ -232,8 +260,12 @@ class PosedImages:
             poses=poses,
             to_first=self.images[0].pose,
             pixel_size=self.pixel_size,
-            reflections=np.array([foil.g if foil else (0, 0, 0) for foil in foils]),
-            azimuths=np.array([foil.azimuth if foil else np.nan for foil in foils]),
+            reflections=np.array(
+                [each.foil.g if each.foil else each.noted_g for each in self.images]
+            ),
+            azimuths=np.array(
+                [each.foil.azimuth if each.foil else each.noted_azimuth for each in self.images]
+            ),
             steps=np.array([image.step for image in self.images]),
             shapes=shapes,
             shared_fraction=float(shared * searched_area / whole_area),
@@ -249,7 +281,7 @@ class PosedImages:
         clearance -= FACE_ERROR_FRACTION * (bottom - top)
         masks = [self.region, *(image.is_valid for image in self.images[1:])]
         inner = [ndimage.minimum_filter(mask, 2 * BORDER_PX + 1, mode="constant") for mask in masks]
-        return find_open_ends(network, clearance, inner)
+        return find_open_ends(network, clearance, inner) & ~lacks_depth(network)
 
     def _sample_faces(self) -> np.ndarray:
         """Return points (2, n, 3) of both faces that cover the searched region evenly."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 from hyperspy_stereo.multiview.adjustment import adjust_cameras, adjust_lines
+from hyperspy_stereo.multiview.cameras import follow_cameras
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.posing.bundle import Bundle, clear_rank, is_small_field
 from hyperspy_stereo.multiview.slab import Slab, fit_slab
@@ -37,8 +38,13 @@ def trace_lines(
     groups: np.ndarray,
     faces: Slab,
     rotations: np.ndarray | None = None,
+    held: Sequence[int] = (),
 ) -> Bundle:
-    """Return all lines, and their faces. With the noted `rotations`, the cameras are fitted too."""
+    """Return all lines, and their faces. With the noted `rotations`, the cameras are fitted too.
+
+    The `held` views show too few lines for that: chance matches would drag them away.
+    """
+    free = np.setdiff1d(np.arange(len(views)), held)
     evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
     curves = [view.curves for view in views]
     lines: list[np.ndarray] = []
@@ -48,7 +54,9 @@ def trace_lines(
         searched = faces.widened(max(margin, sparse_margin))
         lines = lines + lift_curves(curves, evidence, searched, min_rank, lines)
         if rotations is not None:
-            lines, cameras = adjust_cameras(lines, views, cameras, groups, rotations)
+            posed = [views[index] for index in free], cameras[free], groups[free]
+            lines, adjusted = adjust_cameras(lines, *posed, rotations[free])
+            cameras = follow_cameras(cameras, free, adjusted)
             evidence = replace(evidence, cameras=cameras)
         lines = adjust_lines(lines, views, cameras, groups)
         lines = prune_lines(link_pieces(lines, evidence), evidence)

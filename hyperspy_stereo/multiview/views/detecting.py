@@ -24,6 +24,7 @@ MIN_PIXEL_NM = 1.7  # a finer one resolves partials and beads, and breaks their 
 COARSENING = 1.3
 MIN_COARSE_GAIN = 1.25  # of the detected length, for which the coarser pixel is taken
 MAX_ENLARGEMENT = 2.0
+LARGE_SIDE_PX = 900  # of a view
 MAX_SIDE_PX = 2048  # of a view
 MIN_FIELD_PX = 96  # to which the smallest image is enlarged, if its pixels allow
 ANTIALIAS_SIGMA_PX = 0.4
@@ -64,13 +65,15 @@ def choose_pixel_size(
         _, probability, _ = _detect(images[index], middle_of(index, wanted), pixel_size, device)
         return pixel_size * np.count_nonzero(probability > MIN_TRIAL_PROBABILITY)
 
-    if wanted > MAX_ENLARGEMENT * finest:  # wide lines, in which the detector may see only grain
+    # In wide lines, and in a large image that is enlarged further, the detector may see only grain.
+    recorded_pixel = MAX_ENLARGEMENT * finest
+    if wanted > recorded_pixel or sides.max() > LARGE_SIDE_PX * wanted:
         fine, coarse = (
             sum(in_threads(partial(measure_length, pixel_size=factor * wanted), chosen))
             for factor in (1, COARSENING)
         )
         if coarse > MIN_COARSE_GAIN * fine:
-            wanted *= COARSENING
+            wanted = np.clip(recorded_pixel, COARSENING * wanted, COARSENING**2 * wanted)
     return float(max(min(wanted, sides.min() / MIN_FIELD_PX), finest, sides.max() / MAX_SIDE_PX))
 
 

@@ -34,6 +34,8 @@ CLEARANCE_PX = 7.0  # from other lines, whose contrast would be taken for a line
 N_NEIGHBOURS = 12  # points among which another line is sought
 OVERLAPPED_WEIGHT = 0.04
 FAINT_STRENGTHS = 0.5, 0.75  # from a line that is absent to one that is present
+MIN_ABSENT_FRACTION = 0.85  # of the length, in an image that shows hardly any line
+MIN_STRENGTH_OVER_NOISE = 2.5  # of a line that would be visible there
 CELL_PX = 24  # of the map of the typical contrast
 NEIGHBOURHOOD_SIGMA_PX = 90.0
 WHOLE_VIEW_WEIGHT = 0.2  # of the mean of a view, in the typical contrast of a neighbourhood
@@ -108,6 +110,10 @@ def measure_appearance(
     strengths = np.sqrt(np.maximum([narrow.max(axis=0), wide.max(axis=0), amplitude], 0))
     cells = (positions.clip(0, image.shape[::-1]) // CELL_PX).astype(int)
     typical = _find_typical(strengths, clearance * detection**2, cells)
+    is_absent = is_inside & (detection < MIN_SHOWN_DETECTION)
+    if is_absent.sum() > MIN_ABSENT_FRACTION * is_inside.sum():  # the typical line would be noise
+        of_noise = np.median(strengths[:, is_absent], axis=1, keepdims=True)
+        typical = np.maximum(typical, MIN_STRENGTH_OVER_NOISE * of_noise)
     typical_amplitude = typical[2] ** 2
 
     coarse, fine = (np.r_[-each[::-1], 0, each] for each in (COARSE_OFFSETS_PX, FINE_OFFSETS_PX))

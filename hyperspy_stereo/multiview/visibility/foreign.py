@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.verdicts import group_reflections
 from hyperspy_stereo.multiview.polylines import Polylines
@@ -18,6 +19,7 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 MIN_SUSPECT_MISFIT = 1.5
 MIN_FOREIGN_MISFIT = 3.0  # of a line among others that fit
 RESIDUAL_LOG_ODDS = 1.5  # of being shown, that each unit of g·(b × u) excuses
+MEAN_BUCKLING = 0.6  # g·(b × u) of a line whose direction is not known
 # From which the candidates themselves are in doubt:
 MIN_SUSPECT_LINES = 3
 MIN_SUSPECT_FRACTION = 0.25  # of the length
@@ -49,9 +51,11 @@ def measure_misfits(network: DislocationNetwork, margins: np.ndarray) -> np.ndar
     lines = Polylines(network.lines)
     vectors = series.candidates @ frame.cell
     g = series.reflections[members.argmax(axis=1)] @ np.linalg.inv(frame.cell).T
+    is_depthless = find_depthless_lines(network)
     against = np.zeros((network.n_lines, len(vectors)))
     for own_g, is_shown, margin in zip(g, shows, by_reflection.T[..., None], strict=True):
         buckling = lines.mean(np.abs(np.cross(own_g, vectors) @ lines.tangents.T)).T
+        buckling[is_depthless] = MEAN_BUCKLING
         against += np.where(is_shown, -margin, margin - RESIDUAL_LOG_ODDS * buckling).clip(0)
     is_tested = (by_reflection > 0).any(axis=1) & (np.count_nonzero(n_judged, axis=1) >= 2)
     return np.where(is_tested, against.min(axis=1), np.nan)

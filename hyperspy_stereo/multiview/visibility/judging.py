@@ -10,10 +10,12 @@ import numpy as np
 from hyperspy_stereo.lines.series.verdicts import MIN_JUDGED_FRACTION, Verdict
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.visibility.appearance import Appearance
+from hyperspy_stereo.multiview.visibility.faint_areas import find_faint_areas
 from hyperspy_stereo.multiview.visibility.reader import list_inputs, load_readers, read_segments
 
 MIN_SHOWN_LOG_ODDS = 0.3
 CLEAR_LOG_ODDS = 1.5  # from that threshold, beyond which a line is judged in spite of obstacles
+MIN_JUDGED_LOG_ODDS = 1.0  # from that threshold, without any obstacle
 REFLECTION_WEIGHT = 0.5  # of the mean of all tilts of a reflection, in the verdict on one
 MIN_INSIDE_POINTS = 2
 MIN_CLEARANCE = 0.7  # mean along a line that is not overlapped
@@ -21,6 +23,7 @@ MIN_CLEARANCE = 0.7  # mean along a line that is not overlapped
 MIN_STRONG_AMPLITUDE = 1.15
 MIN_RESIDUAL_AMPLITUDE = 0.35
 MIN_CONTOUR_BACKGROUND = 0.8
+MIN_DROWNING_BACKGROUND = 1.2
 MIN_RESIDUAL_DETECTION = 0.3
 
 
@@ -32,9 +35,16 @@ class Judgement(NamedTuple):
 
 
 def judge_lines(
-    appearance: Appearance, lines: Polylines, modes: Sequence[str], reflections: np.ndarray
+    appearance: Appearance,
+    lines: Polylines,
+    modes: Sequence[str],
+    reflections: np.ndarray,
+    trust: np.ndarray | float = 1.0,
 ) -> Judgement:
-    """Judge each line as a whole; of the `reflections` (S, 3), it only matters which are equal."""
+    """Judge each line as a whole; of the `reflections` (S, 3), it only matters which are equal.
+
+    The `trust` (S, L) is below 1 where the position of a line in an image is uncertain.
+    """
     inputs = list_inputs(appearance, lines, modes)
     n_inside = lines.sum(inputs.is_inside)
     is_in_view = n_inside >= np.maximum(MIN_JUDGED_FRACTION * lines.sizes, MIN_INSIDE_POINTS)
@@ -46,17 +56,23 @@ def judge_lines(
     is_same = (reflections[:, None] == reflections).all(axis=2) & reflections.any(axis=1)
     tilts = np.maximum(is_same, np.eye(len(reflections)))
     of_reflection = tilts @ (own * is_in_view) / np.maximum(tilts @ is_in_view, 1)
-    margins = own + REFLECTION_WEIGHT * (of_reflection - own)
+    margins = trust * (own + REFLECTION_WEIGHT * (of_reflection - own))
+    is_shown = is_in_view & (margins > 0)
+    is_extinct = is_in_view & ~is_shown
 
     is_unclear = np.abs(margins) < CLEAR_LOG_ODDS
     is_crowded = average(appearance.clearance, inputs.is_inside) < MIN_CLEARANCE
-    is_shaded = average(appearance.background, appearance.clearance) > MIN_CONTOUR_BACKGROUND
+    background = average(appearance.background, appearance.clearance)
+    is_shaded = background > MIN_CONTOUR_BACKGROUND
+    is_drowned = is_extinct & (background > MIN_DROWNING_BACKGROUND)
     amplitude = average(appearance.strengths[:, 2], appearance.clearance) ** 2
     detection = average(appearance.detection, appearance.clearance)
     conditions = {
         Verdict.OUTSIDE: ~is_in_view,
         Verdict.OVERLAPPED: is_unclear & is_crowded,
-        Verdict.BEND_CONTOUR: is_unclear & is_shaded,
+        Verdict.BEND_CONTOUR: (is_unclear & is_shaded) | is_drowned,
+        Verdict.FAINT_AREA: is_extinct & find_faint_areas(lines, is_shown, is_extinct),
+        Verdict.UNCLEAR: (np.abs(margins) < MIN_JUDGED_LOG_ODDS) | (margins * of_reflection < 0),
         Verdict.STRONG: (margins > 0) & (amplitude > MIN_STRONG_AMPLITUDE),
         Verdict.VISIBLE: margins > 0,
         Verdict.RESIDUAL: (amplitude > MIN_RESIDUAL_AMPLITUDE)

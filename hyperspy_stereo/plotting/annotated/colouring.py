@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import cycle, pairwise
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,11 +18,13 @@ from matplotlib.lines import Line2D
 from matplotlib.transforms import offset_copy
 
 from hyperspy_stereo.crystallography.metallurgy.character import measure_character
+from hyperspy_stereo.lines.series.answers import label_vectors, list_answers, list_classes
+from hyperspy_stereo.lines.series.depthless import NO_DEPTH, is_planar, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import depths_to_show
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
-from hyperspy_stereo.plotting.style import colour_limits, literal
+from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -30,6 +33,11 @@ UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
 # Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from
 # bright ground.
 WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
+CLASS_COLOURS = [
+    OKABE_ITO[name] for name in ("orange", "sky", "purple", "green", "yellow", "vermilion")
+]
+MAX_SET_SIZE = 2  # of the sets of vectors that get a colour
+MIN_GAIN = 2  # factor on the number of coloured lines, for which classes are shown instead
 MAX_FULL_WIDTH_LINES = 60
 LEGEND_FONT_SCALE = 0.85
 LEGEND_COLUMN_EM = 8.4  # width of an entry, in units of its font size
@@ -48,16 +56,25 @@ class Colouring:
 
 def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
     """Return the colouring for a `colour` of `DislocationNetwork.plot_overlay`."""
+    if colour == "depth" and is_planar(network):
+        colour = choose_colour(network)
+    if colour == "class":
+        return _by_class(network)
+    if colour == "vectors":
+        return _by_set(network)
     if colour == "depth":
         depths, name = depths_to_show(network)
         scale = ScalarMappable(Normalize(*colour_limits(depths)), "viridis")
         options = {"label": f"{name} ({literal(network.units)})"}
-        return Colouring(np.asarray(scale.to_rgba(depths)), scale, options)
+        colours = np.asarray(scale.to_rgba(depths))
+        colours[lacks_depth(network)] = to_rgba(UNSURE_COLOUR)
+        legend = {NO_DEPTH: UNSURE_COLOUR} if lacks_depth(network).any() else {}
+        return Colouring(colours, scale, options, legend)
     if colour not in ("burgers", "character"):
         if not is_color_like(colour):
             raise ValueError(
-                'colour is "depth", "burgers", "character", or one such as "orange"; '
-                f"{colour!r} was given."
+                'colour is "depth", "burgers", "character", "vectors", "class", or one such as '
+                f'"orange"; {colour!r} was given.'
             )
         return Colouring(np.tile(to_rgba(colour), (len(network.points), 1)))
     if network.burgers is None or network.crystal_frame is None:
@@ -66,6 +83,43 @@ def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
             "from s.refine() or reconstruct_series()."
         )
     return _by_vector(network) if colour == "burgers" else _by_character(network)
+
+
+def choose_colour(network: DislocationNetwork) -> str:
+    """Return the colouring by vectors, by sets or by classes that tells most lines apart."""
+    answers = list_answers(network)
+    classes = [answer.vector_class for answer in answers if answer.vector_class]
+    n_classed = len(classes) if len(set(classes)) > 1 else 0
+    n_sets = sum(0 < len(answer.vectors) <= MAX_SET_SIZE for answer in answers)
+    n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
+    if n_classed > MIN_GAIN * (n_sets if is_planar(network) else n_vectors):
+        return "class"
+    if is_planar(network) and n_sets > n_vectors:
+        return "vectors"
+    return "burgers" if n_vectors else OKABE_ITO["orange"]
+
+
+def _by_set(network: DislocationNetwork) -> Colouring:
+    answers = list_answers(network)
+    of_lines = [tuple(sorted(label_vectors(each, network.crystal_frame))) for each in answers]
+    counts = Counter(labels for labels in of_lines if 0 < len(labels) <= MAX_SET_SIZE)
+    commonest = sorted(labels for labels, _ in counts.most_common(len(CLASS_COLOURS)))
+    palette = dict(zip(commonest, CLASS_COLOURS, strict=False))
+    colours = to_rgba_array([palette.get(labels, UNSURE_COLOUR) for labels in of_lines])
+    legend = {"\nor ".join(map(vector_text, labels)): colour for labels, colour in palette.items()}
+    if set(of_lines) - palette.keys():
+        legend["other or unsure"] = UNSURE_COLOUR
+    return Colouring(colours[network.line_index], legend=legend)
+
+
+def _by_class(network: DislocationNetwork) -> Colouring:
+    of_lines = [answer.vector_class for answer in list_answers(network)]
+    palette = dict(zip(list_classes(network), cycle(CLASS_COLOURS)))
+    colours = to_rgba_array([palette.get(name, UNSURE_COLOUR) for name in of_lines])
+    legend = {vector_text(name): colour for name, colour in palette.items() if name in of_lines}
+    if "" in of_lines:
+        legend["class unsure"] = UNSURE_COLOUR
+    return Colouring(colours[network.line_index], legend=legend)
 
 
 def _by_vector(network: DislocationNetwork) -> Colouring:
@@ -78,6 +132,7 @@ def _by_vector(network: DislocationNetwork) -> Colouring:
 
 
 def _by_character(network: DislocationNetwork) -> Colouring:
+    require_depths(network, "The character")
     angles = measure_character(network)
     scale = ScalarMappable(Normalize(0, 90), "plasma")
     colours, is_unsure = np.asarray(scale.to_rgba(angles)), np.isnan(angles)

@@ -18,10 +18,12 @@ from matplotlib.transforms import Affine2D, Bbox, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.record import (
     UNKNOWN_G,
     first_image,
     reflection_labels,
+    step_units,
 )
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
@@ -85,6 +87,7 @@ def plot_overlay(
         facecolor=arrow_colours,
         path_effects=[withStroke(linewidth=2 * scale**2, foreground="white")],
     )
+    arrows.set_visible(not is_planar(network))  # only a signed vector needs a sense
     arrows.set_linewidth(scale * ARROW_EDGE_PT)
     if has_scale:
         assert colouring.scale is not None
@@ -181,7 +184,7 @@ def _show_image_of(
     """Draw the refocused image, the first of a series or a pair; return the lines in its pixels."""
     if network.series is not None and first_image(network) is not None:
         paths = network.split_by_line(network.series.positions[:, 0].astype(float))
-        return show_series_image(ax, network.series, 0, width), paths
+        return show_series_image(ax, network.series, 0, width, units=step_units(network)), paths
     if image is not None or network.refocused_image is not None:
         paths = network.split_by_line(network.points_in_scan[:, :2])
         return show_refocused(ax, network, width, image), paths

@@ -14,21 +14,20 @@ from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
-from hyperspy_stereo.crystallography.evidence_table.choosing import (
-    check_indices,
-    find_numbered_lines,
-)
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.crystallography.evidence_table.choosing import check_indices
+from hyperspy_stereo.lines.record.labels import find_numbered_lines, labels_of
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
-from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import (
     choose_recordings,
     recording_noun,
     reflection_labels,
+    step_units,
 )
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
 from hyperspy_stereo.plotting.annotated.colouring import (
+    choose_colour,
     colouring_of,
     draw_rimmed_lines,
     legend_handles,
@@ -37,12 +36,9 @@ from hyperspy_stereo.plotting.annotated.colouring import (
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, draw_g, move_above, sense_arrows
 from hyperspy_stereo.plotting.evidence.crops import series_with_images
-from hyperspy_stereo.plotting.overlay import (
-    scale_bar,
-    show_recording,
-)
+from hyperspy_stereo.plotting.overlay import scale_bar, show_recording
 from hyperspy_stereo.plotting.scene import UNNAMED
-from hyperspy_stereo.plotting.style import OKABE_ITO, CellFigure
+from hyperspy_stereo.plotting.style import CellFigure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -62,6 +58,7 @@ def plot_scans(
     figure: Figure | None = None,
     indices: Sequence[int] | None = None,
     numbers: bool | Sequence[int] = True,
+    colour: str | None = None,
 ) -> Figure:
     """See `DislocationNetwork.plot_scans`; it draws into a `figure` if one is given."""
     series = series_with_images(network, "plot_scans")
@@ -82,8 +79,7 @@ def plot_scans(
     if indices is None and n_scans < n_all:
         figure.suptitle(f"{n_scans} of {n_all} {recording_noun(network)}s", fontsize="medium")
 
-    has_vectors = np.isfinite(vectors_up_to_sign(network)).any()
-    colouring = colouring_of(network, "burgers" if has_vectors else OKABE_ITO["orange"])
+    colouring = colouring_of(network, colour or choose_colour(network))
     colours = network.split_by_line(colouring.colours)
     panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
     if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
@@ -94,6 +90,7 @@ def plot_scans(
         paths = draw_scan(ax, network, index, numbered)
         if lines:
             _draw_lines(ax, paths, colours, is_extinct[:, index])
+        if lines and not is_planar(network):  # only a signed vector needs a sense
             numbered_paths = [paths[line] for line in numbered]
             arrows = sense_arrows(ax, numbered_paths, 0.7 * rcParams["font.size"])
             arrows.set_facecolor([colours[line][0] for line in numbered])
@@ -143,7 +140,7 @@ def draw_scan(
     label = reflection_labels(network)[index]
     prefix = f"image {image_number(network, index)}, " if kind_of(network).is_numbered else ""
     move_above(ax, draw_g(ax, label, series.azimuths[index], rcParams["font.size"], prefix), "left")
-    move_above(ax, scale_bar(ax, image.shape, series.steps[index], "nm"), "right")
+    move_above(ax, scale_bar(ax, image.shape, series.steps[index], step_units(network)), "right")
 
     paths = network.split_by_line(series.positions[:, index].astype(float))
     labels = labels_of(network)

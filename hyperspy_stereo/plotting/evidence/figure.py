@@ -11,20 +11,11 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.crystallography.evidence_table.choosing import (
-    choose_examples,
-    find_numbered_lines,
-    group_columns,
-)
-from hyperspy_stereo.crystallography.evidence_table.rows import (
-    UNDECIDED,
-    Row,
-    collect_rows,
-    list_footnotes,
-)
+from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
+from hyperspy_stereo.crystallography.evidence_table.rows import Row, collect_rows, list_footnotes
+from hyperspy_stereo.lines.record.labels import find_numbered_lines
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.open_signs import unsigned_label
-from hyperspy_stereo.lines.series.verdicts import remaining_vectors
+from hyperspy_stereo.lines.series.record import step_units
 from hyperspy_stereo.plotting.evidence.crops import Source, crop_line, series_with_images
 from hyperspy_stereo.plotting.evidence.row import (
     MUTED,
@@ -42,14 +33,14 @@ if TYPE_CHECKING:
 
 N_EXAMPLES = 6  # rows of crops, unless the lines are chosen
 MAX_CROPS = 400
-MAX_LISTED_VECTORS = 2  # of an undecided line
+LABEL_LETTERS = 14  # in a row of the text beside the crops
 PAGE_INCH = (7.0, 9.0)  # a figure grows beyond this only if its crops would be too small
 PT_PER_INCH = 72
 # The layout, in units of the size of the text.
 MIN_CROP_EM = 7.0
 MAX_CROP_EM = 15.0
 GAP_EM = 0.35
-LABEL_EM = 8.5  # left of a row
+LABEL_EM = 9.5  # left of a row
 HEAD_EM = 5.6  # above the first row
 CAPTION_EM = 3.1  # below a row
 TEXT_LINE_EM = 1.2
@@ -105,7 +96,7 @@ def plot_evidence(
         _write_beside(block[0, 0], _describe_line(network, row))
         if simulated:
             _write_beside(block[1, 0], "simulated")
-        draw_scale_bar(block[-1, 0])
+        draw_scale_bar(block[-1, 0], step_units(network))
     for ax in axes[0, 0]:  # their heads name the recordings
         ax.set_title("", y=1)
     draw_heads(axes[0, 0], network, [entry.image for entry in rows[0].entries])
@@ -149,14 +140,12 @@ def _describe_line(network: DislocationNetwork, row: Row) -> str:
     texts = [f"line {row.number}"]
     if network.crystal_frame is None:
         return texts[0]
-    texts.append((vector_text(row.burgers) if row.has_vector else row.burgers) + row.marks)
-    if np.isfinite(row.probability):
-        texts.append(f"$P$ = {row.probability:.2f}")
-    if row.burgers == UNDECIDED:
-        remaining = remaining_vectors(network, row.line)
-        if 0 < len(remaining) <= MAX_LISTED_VECTORS:
-            labels = [unsigned_label(uvw, network.crystal_frame) for uvw in remaining]
-            texts[1:] = [f"{vector_text(label)} ?" for label in labels]
+    labels, probability = row.conclusion
+    texts.append(("\nor ".join(map(vector_text, labels)) or row.burgers) + row.marks)
+    if np.isfinite(probability):
+        texts.append(f"$P$ = {probability:.2f}")
+    if row.has_vector and row.answer.basis:
+        texts += textwrap.wrap(f"by {row.answer.basis}", LABEL_LETTERS)
     return "\n".join(texts)
 
 

@@ -13,7 +13,7 @@ from matplotlib.offsetbox import AnchoredOffsetbox, TextArea, VPacker
 from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from scipy.spatial.distance import cdist
 
-from hyperspy_stereo.crystallography.evidence_table.rows import Entry
+from hyperspy_stereo.crystallography.evidence_table.rows import CONTRADICTED, Entry
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import reflection_labels, series_of
@@ -113,23 +113,24 @@ def write_verdict(ax: Axes, entry: Entry) -> None:
     text = entry.verdict.label + entry.marks
     if entry.g_dot_b:
         text += f"\ng·b = {entry.g_dot_b}".replace("-", "−")
+    colour = rcParams["text.color"] if entry.verdict.is_judged else MUTED
     ax.set_xlabel(
         text,
         size=text_size(),
         labelpad=2,
         weight="bold" if entry.verdict in EXTINCT else "normal",
-        color=rcParams["text.color"] if entry.verdict.is_judged else MUTED,
+        color=OKABE_ITO["vermilion"] if CONTRADICTED in entry.marks else colour,
     )
 
 
-def draw_scale_bar(ax: Axes) -> None:
+def draw_scale_bar(ax: Axes, units: str) -> None:
     """Draw a scale bar to the left of a crop."""
     side = np.ptp(ax.get_xlim())
     length = nice_length(MAX_BAR_FRACTION * side)
     bar = AnchoredSizeBar(
         ax.transData,
         length,
-        f"{length:g} nm",
+        f"{length:g} {units}",
         "lower right",
         borderpad=0,
         sep=1.5,
@@ -138,7 +139,7 @@ def draw_scale_bar(ax: Axes) -> None:
         color=rcParams["text.color"],
         label_top=True,
         fontproperties={"size": 0.9 * text_size()},
-        bbox_to_anchor=(-0.06, 0),
+        bbox_to_anchor=(-0.06, -0.15),
         bbox_transform=ax.transAxes,
     )
     ax.add_artist(bar).set_clip_on(False)

@@ -14,6 +14,7 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
@@ -121,7 +122,10 @@ def figures_html(result: Any) -> str:
             "The left view (left), and the right view with the lines projected onto it (right)."
         )
         figures.append((_views(result), caption))
-    figures.append((_histograms(result, is_network), "Distributions of size, depth and its error."))
+    if not (is_network and is_planar(result)):
+        figures.append(
+            (_histograms(result, is_network), "Distributions of size, depth and its error.")
+        )
     if is_network and len(loops := result.small_loops()):
         caption = (
             f"Diameters of the small loops ({len(loops)}), and their mean (orange). Faint loops, "
@@ -245,6 +249,8 @@ def _series_figure(network: Any) -> tuple[Figure, str]:
         f"{kind_of(network).pictures}, under the different reflections. A line has one number in "
         "all, and its vector holds for its arrow."
     )
+    if is_planar(network):
+        caption = "The lines of all images, under each reflection. A line has one number in all."
     reflections = network.series.reflections
     n_panels = np.clip(len(np.unique(reflections, axis=0)), 2, MAX_PANELS)
     figure = new_figure(WIDTH_INCH, 3, layout="constrained")

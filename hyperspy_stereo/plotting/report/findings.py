@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.lines.density import is_of_scans, visible_fraction_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.summaries import html_table
 from hyperspy_stereo.warning_classes import warnings_of
@@ -21,6 +22,7 @@ KEY_FIGURES = (
     "lines with a Burgers vector",
     "junctions",
     "total length",
+    "length in the image",
     "foil thickness",
     DENSITY,
     "density",
@@ -30,6 +32,7 @@ OF_THE_VERDICT = (
     "check by tilting",
     "contrast explained",
     "depth sigma (median)",
+    "without a depth",
     "signs of b and handedness",
     "still open",
     "lines that fit no candidate",
@@ -44,6 +47,8 @@ def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]
         values[DENSITY] += ", without the invisible lines (g·b = 0)"
     rows = [(name, values[name]) for name in KEY_FIGURES if name in values]
 
+    if is_planar(network) and "depths" in values:
+        rows.append(("depths", values["depths"]))
     outcomes = []
     series = network.series
     if series is not None and (check := series.prediction or series.agreement) is not None:

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.lines.record.signs import describe_handedness
-from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.open_signs import min_signed_probability, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
@@ -25,10 +26,21 @@ MODE_NAMES = {
     "DF-TEM": "dark-field TEM",
     "WB-TEM": "weak-beam dark-field TEM",
 }
+SETS_AND_CLASSES = (
+    "Otherwise the answer is the smallest probable set of vectors, and their class if they mostly "
+    "share one."
+)
 AXIS_SOURCES = {"arrows": "the directions of g", "parallax": "the parallax of the lines"}
+WITHOUT_DEPTHS = (
+    "These lines have no depths. Each was followed from its clearest image into the others, where "
+    "it could shift and bend. A perceptron, trained on simulated images, judged its visibility "
+    "there, and its possible Burgers vectors follow from g·b = 0 alone [contrast]. For a density, "
+    "its length in the image was multiplied by 4/π."
+)
 REGISTRATIONS = {
     "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
     "lines": "the dislocation lines themselves",
+    "features": "affine maps, for which tiles of their lines, spots and edges voted",
 }
 
 
@@ -50,10 +62,12 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         images += f" ({', '.join(conditions)})"
     if reflections := [g for g in dict.fromkeys(record["g"]) if g]:
         images += f" under g = {_listed(reflections)}"
-    sentences = [
-        f"One area of {record['crystal']} was recorded in {images}, at tilts of up to "
-        f"{max(record['tilt']):.0f}° from the first image."
-    ]
+    tilts = "without tilts that give depths"
+    if not is_planar(network):
+        tilts = f"at tilts of up to {max(record['tilt']):.0f}° from the first image"
+    sentences = [f"One area of {record['crystal']} was recorded in {images}, {tilts}."]
+    if n_negatives := sum(record.get("is_negative", [])):
+        sentences.append(f"Of these images, {n_negatives} were negatives, and were inverted.")
     if "contrast" in record.get("mode_source", []):
         sentences.append("The imaging mode was inferred from the contrast of the images.")
     if n_unknown := record["g"].count(""):
@@ -71,7 +85,8 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         )
     if "roi" in record:
         sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
-    sentences += _describe_orientations(record)
+    if not is_planar(network):
+        sentences += _describe_orientations(record)
     if reindexed := record.get("reindexed"):
         sentences.append(
             f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
@@ -79,6 +94,8 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         )
     registration = REGISTRATIONS[record.get("registered_by", "lines")]
     sentences.append(f"The images were registered by {registration}.")
+    if marked := {index for index, *_ in record.get("marked_points", [])}:
+        sentences.append(f"The operator marked corresponding points for {len(marked)} of them.")
     if record.get("is_texture_removed"):
         sentences.append("The texture that the other images show was subtracted from each image.")
     return sentences
@@ -109,6 +126,8 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
     record = series_record(network)
     if "mode" not in record:
         return []
+    if is_planar(network):
+        return ["Dislocations were detected in each image by a U-Net [unet].", WITHOUT_DEPTHS]
     sentences = [
         "Dislocations were detected in each image by a U-Net [unet], and traced in three "
         "dimensions from their parallax [parallax] in the images together."
@@ -129,6 +148,8 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
             if were_junctions_sought(network)
             else "Junctions were not sought, since that takes two directions of g."
         )
+    if lacks_depth(network).any():
+        sentences += ["Further lines, for which no parallax was found, were added.", WITHOUT_DEPTHS]
     return sentences
 
 
@@ -176,6 +197,11 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     on_signs = open_questions or [
         f"The signs of b and the handedness of the network {describe_handedness(network)}."
     ]
+    if is_planar(network):
+        return [
+            f"One vector is given, as ±b, from a probability of {record['min_probability']:.0%}.",
+            SETS_AND_CLASSES,
+        ]
     is_none_given = np.isnan(vectors_up_to_sign(network)).all()
     if is_none_given and record["courses"] != "contrast":
         return ["No Burgers vectors were assigned.", *on_signs]
@@ -208,10 +234,10 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
         sentences.append(f"A Burgers vector is given as ±b {condition}.")
     else:
         sentences.append(
-            f"A signed Burgers vector (FS/RH) is given only {condition}. Where the sign is unsure, "
-            "the vector is given as ±b if both signs together are that probable."
+            f"A Burgers vector is given as ±b {condition}, and with its sign (FS/RH) if one sign "
+            f"alone has {min_signed_probability(network):.0%} or more."
         )
-    return [*sentences, *on_signs]
+    return [*sentences, SETS_AND_CLASSES, *on_signs]
 
 
 def describe_prediction_check(network: DislocationNetwork) -> list[str]:

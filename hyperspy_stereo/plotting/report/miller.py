@@ -11,7 +11,11 @@ def plane_text(label: str) -> str:
 
 
 def vector_text(label: str) -> str:
-    """Return a label such as 1/2[1-10] or ±[100] as matplotlib's mathtext."""
+    """Return a label such as 1/2[1-10], ±[100] or <c+a> as matplotlib's mathtext."""
+    if "<" in label:
+        factor, _, indices = label.rstrip(">").partition("<")
+        text = f"${label}$" if indices[0].isalpha() else vector_text(f"{factor}[{indices}]")
+        return re.sub(r"[<\[](.*)[>\]]", r"\\langle{\1}\\rangle", text)
     factor, _, indices = label.rstrip("]").partition("[")
     factor = re.sub(r"(\d+)/(\d+)", r"\\frac{\1}{\2}", factor)
     factor = factor.replace("±", r"{\pm}")

@@ -11,6 +11,7 @@ from hyperspy_stereo.crystallography.evidence_table.rows import FOOTNOTES
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
@@ -83,8 +84,9 @@ def write_report(result: Any, path: str | Path) -> Path:
     sections = [f"<h2>{name}</h2>\n{html}" for name, html in results.items() if html]
     sections += [FOLDED.format(name=name, html=html) for name, html in details.items() if html]
     sources = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
+    is_in_space = not is_planar(result) if is_network else len(result.incidence) > 1
     page = PAGE.format(
-        title=f"{things} in 3D" if len(result.incidence) > 1 or is_network else things,
+        title=f"{things} in 3D" if is_in_space else things,
         style=STYLE,
         sources=escape(f"From {sources}" if sources else "From data that name no file"),
         sections="\n".join(sections),
@@ -95,15 +97,21 @@ def write_report(result: Any, path: str | Path) -> Path:
 def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
     """Return the results of a network, and the details that are folded away, by their headings."""
     summary = summary_figures(network)
-    results = {"Network": key_figures_html(network, summary) + scene_html(network)}
-    if network.series is not None and has_vectors(network):
+    is_in_space = not is_planar(network)
+    overview = scene_html(network) if is_in_space else figures_html(network)
+    results = {"Network": key_figures_html(network, summary) + overview}
+    if "classes" in dict(summary) or not is_in_space:
+        classes = network.class_table()[["class", "lines", "length", "fraction"]]
+        note = f"Lengths are in {network.units}."
+        results["Classes of Burgers vectors"] = _table(classes, network.units, note)
+    if is_in_space and network.series is not None and has_vectors(network):
         results["Slip systems"] = _slip_section(network)
         results["Character and directions"] = character_html(network)
     results["Verdict"] = verdict_html(network, summary)
 
     details = {} if network.series is None else _series_evidence(network)
     details["Match with the scan"] = match_html(network.match)
-    details["Overlays and distributions"] = figures_html(network)
+    details["Overlays and distributions"] = figures_html(network) if is_in_space else ""
     details["Summary"] = html_table("", summary)
     details["Lines"] = _line_tables(network)
     if network.series is not None:
@@ -137,6 +145,8 @@ def _record_sections(result: Any, things: str) -> dict[str, str]:
 def _line_tables(network: Any) -> str:
     """Return the crystallography of the lines and their geometry, in tables that fit the page."""
     table = network.line_table()
+    if is_planar(network):
+        table = table.dropna(axis="columns", how="all") if len(table) else table
     numbers = [name for name in ("line", "label") if name in table]
     of_crystal = [name for name in CRYSTAL_COLUMNS if name in table]
     if not of_crystal:
@@ -175,12 +185,12 @@ def _series_evidence(network: Any) -> dict[str, str]:
 def _series_tables(network: Any) -> dict[str, str]:
     """Return the further tables that only a series has."""
     sections = {}
-    if network.crystal_frame is not None:
+    if network.crystal_frame is not None and not is_planar(network):
         junctions = network.junction_table()
         junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
         sections["Whole dislocations"] = _table(network.dislocation_table(), network.units)
         sections["Junctions"] = _table(junctions, network.units)
-    if network.series.is_open is not None:
+    if network.series.is_open is not None and not is_planar(network):
         sections["Open places"] = _table(network.open_places(), network.units)
     if kind_of(network).oriented_by == "notes":
         sections["Images"] = _table(image_table(network), "nm")

@@ -8,18 +8,23 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, Series, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    SHOWN,
     Verdict,
     count_contradictions,
     measured_verdicts,
     verdicts_by_hand,
 )
+from hyperspy_stereo.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
 
 MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong
+BY_HAND_LOG_ODDS = 20.0
 UNRANKED_PROBABILITY = 0.02  # below it, only the verdicts and Frank's rule rank the candidates
 ENERGY_EXPONENT = 3  # a vector of twice the energy is eight times rarer
 INSPECTED_PROBABILITY = 0.9  # at least, that a line which the user has judged is a dislocation
@@ -47,9 +52,13 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
     measured = measured_verdicts(network)
     probability = series.probability.copy()
     burgers = network.burgers.copy()
+    is_depthless = find_depthless_lines(network)
     for line in np.flatnonzero((by_hand != verdicts_by_hand(network)).any(axis=1)):
         points = np.flatnonzero(network.line_index == line)
-        revised = _revise(original[points[0]], network, measured[[line]], by_hand[[line]])
+        if is_depthless[line]:  # nothing but its extinctions tells its vectors apart
+            revised = _revise_depthless(original[points[0]], series, measured[line], by_hand[line])
+        else:
+            revised = _revise(original[points[0]], network, measured[[line]], by_hand[[line]])
         probability[points] = revised
         if choices_of(series)[points[0]] != Choice.HAND:
             is_given = revised.any() and revised.max() >= min_signed_probability(network)
@@ -66,6 +75,19 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
     )
     apply_conservation(result)
     return result
+
+
+def _revise_depthless(
+    probability: np.ndarray, series: Series, measured: np.ndarray, by_hand: np.ndarray
+) -> np.ndarray:
+    """Return the `probability` (K,) of a line without a depth, after verdicts (S,) by hand."""
+    is_overruled = by_hand != NO_VERDICT
+    if not is_overruled.any():
+        return probability
+    verdicts = np.where(is_overruled, by_hand, measured)
+    signs = np.select([np.isin(verdicts, SHOWN), np.isin(verdicts, EXTINCT)], [1, -1])
+    margins = signs * np.where(is_overruled, BY_HAND_LOG_ODDS, -np.log(MISJUDGED_ODDS))
+    return weigh_extinctions(margins[None], series.reflections, series.candidates)[0]
 
 
 def _revise(

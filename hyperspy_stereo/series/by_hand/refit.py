@@ -33,10 +33,16 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
-from hyperspy_stereo.lines.series.poses import scan_poses
+from hyperspy_stereo.lines.series.poses import measure_offsets, scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
-from hyperspy_stereo.lines.series.verdicts import verdicts_by_hand
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    SHOWN,
+    measured_verdicts,
+    verdicts_by_hand,
+)
 from hyperspy_stereo.multiview.reconstruction import refit_lines
 from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImage
@@ -129,6 +135,7 @@ def refit_network(
 def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     """Like `refit_network`, by the parallax and the visibility of the lines in their images."""
     series = series_of(network, "refine")
+    require_depths(network, "refine()")
     record = series_record(network)
     posed = posed_images_of(series)
     if network.n_lines == 0:
@@ -150,8 +157,22 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     segments = list_named_segments(geometry, named, posed.images[0].step, record["min_probability"])
 
     junctions = _junction_probabilities(network)
+    is_depthless = lacks_depth(network)
+    offsets = measure_offsets(network)
+    measured = measured_verdicts(network)
     for number, stretch in enumerate(stretches):
         segments[number] = replace(segments[number], junctions=junctions[stretch.points[[0, -1]]])
+        if is_depthless[stretch.points[0]]:  # a fit would make a depth up
+            own = stretch.points
+            verdicts = measured[network.line_index[own[0]]]
+            segments[number] = replace(
+                segments[number],
+                points=points[own],
+                sigma=network.sigma[own] * posed.pixel_size / network.pixel_size,
+                confidence=float(network.confidence[own].mean()),
+                offsets=offsets[own],
+                trust=np.isin(verdicts, SHOWN + EXTINCT).astype(float),
+            )
     result = assemble_on_images(network, segments, named.candidates, posed, series.prediction)
     return _hand_on_decisions(network, result, stretches)
 

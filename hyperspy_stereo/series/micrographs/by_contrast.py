@@ -91,7 +91,7 @@ def warn_of_unfitted(area: Area, names: Sequence[str], has_g: Sequence[bool]) ->
     """Name the images of a series that an area lacks, and those that have each other's notes."""
     missing = np.setdiff1d(np.flatnonzero(has_g), area.indices)
     warn_of_placement(names, missing, area.indices, area.notes_of)
-    for index in np.flatnonzero(np.logical_not(has_g)):
+    for index in np.flatnonzero(np.logical_not(has_g)).tolist():
         warnings.warn(
             f"{names[index]} has no g, and is left out of the fit of the contrast. With "
             "refine=False it helps to trace the lines.",

@@ -54,6 +54,7 @@ def finish_geometry(
     orientations: Orientations,
     crystal: Crystal,
     record: dict[str, Any],
+    includes_depthless: bool = False,
 ) -> DislocationNetwork:
     """Check a geometry, name its vectors, and return its network; the rest is of all images."""
     if not geometry.lines:
@@ -83,7 +84,9 @@ def finish_geometry(
 
     def build_network() -> DislocationNetwork:
         joined, named, junctions = join_lines(geometry, name)
-        return network_of_geometry(joined, named, posed, images, record, junctions)
+        return network_of_geometry(
+            joined, named, posed, images, record, junctions, includes_depthless
+        )
 
     check = partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses)
     steps: list[Callable[[], Any]] = [build_network, check]
@@ -100,7 +103,8 @@ def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
         warnings.warn(
             f"Much of the network may be missing: it contains only {geometry.coverage:.0%} of the "
             "lines that the images show. Compare it with the images in plot_scans(). A line gets "
-            "a depth only if two images show it, with a parallax across the line.",
+            "a depth only if two images show it, with a parallax across the line; "
+            "lines_without_depth=True includes the others.",
             ImageQualityWarning,
             stacklevel=3,
         )

@@ -22,13 +22,14 @@ from hyperspy_stereo.multiview.notes.orienting import (
     orient_images,
     refuse_without_parallax,
 )
-from hyperspy_stereo.multiview.posing.axis import AxisFit, fit_holder_axis
+from hyperspy_stereo.multiview.posing.axis import AxisFit, choose_holder_axis, fit_holder_axis
 from hyperspy_stereo.multiview.reconstruction import DetectedViews
 from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MAX_ROTATION_SIGMAS = 2.5  # of the two axes, within which a typed rotation is kept
+MAX_AXES_BY_ARROWS = 4  # with more, the arrows allow a whole range
 SAME_FIT_CHI2 = 4.0  # within which the more common mistake is assumed
 MANUAL_PAGE = "see 'The mirror image and the sign of g' in the manual"
 OPEN_MIRROR = (
@@ -183,9 +184,14 @@ class DirectionFinder:
     def _find_without_axis(self) -> Directions:
         typed = self.recorded.notes
         wavelength = electron_wavelength(self.recorded.beam_energy)
-        if axis := readings.fit_axis_to_arrows(typed, self.crystal, wavelength):
-            return self._orient(typed.with_axis(axis), "arrows", knows_sense=False)
-        fit = _require_axis(self._fit_axis(typed))
+        by_arrows = readings.fit_axes_to_arrows(typed, self.crystal, wavelength)
+        if len(by_arrows) == 1:
+            return self._orient(typed.with_axis(by_arrows[0]), "arrows", knows_sense=False)
+        fit = self._fit_axis(typed)
+        if not fit.is_sure and (axis := self._choose_axis(by_arrows)):
+            directions = self._orient(typed.with_axis(axis), "arrows", knows_sense=False)
+            return _add_remark(directions, _describe_doubt(fit))
+        _require_axis(fit)
         try:
             directions = self._orient(typed.with_axis(fit.axis), "parallax", knows_sense=False)
         except MisfitError as misfit:
@@ -277,8 +283,19 @@ class DirectionFinder:
             remarks=tuple(remarks),
         )
 
+    def _choose_axis(self, axes: list[Axis]) -> Axis | None:
+        """Return the one of a few axes that the lines prefer, if they do."""
+        if not 2 <= len(axes) <= MAX_AXES_BY_ARROWS:
+            return None
+        typed = self.recorded.notes
+        views, pixel_size, _, marks = self.detect()
+        groups = group_images(typed.g @ self.crystal.reciprocal)
+        return choose_holder_axis(
+            views, pixel_size, list(map(typed.with_axis, axes)), groups, marks
+        )
+
     def _fit_axis(self, notes: Notes, keeps_beta_sign: bool = False) -> AxisFit:
-        views, pixel_size, _ = self.detect()
+        views, pixel_size, *_ = self.detect()
         groups = group_images(notes.g @ self.crystal.reciprocal)
         return fit_holder_axis(views, pixel_size, notes, groups, keeps_beta_sign)
 

@@ -29,7 +29,7 @@ from hyperspy_stereo.multiview.preparing import binning_for
 from hyperspy_stereo.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.progress import stages
-from hyperspy_stereo.series.micrographs import by_contrast, by_geometry
+from hyperspy_stereo.series.micrographs import by_contrast, by_geometry, by_overlay
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
 from hyperspy_stereo.series.micrographs.record import describe_images
@@ -42,6 +42,10 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 MAX_REFINED_AREA_NM2 = 560.0**2
 MAX_REFINED_PX = 140_000  # binned pixels of all images together
 MAX_REFINED_IMAGES = 12
+ASK_FOR_PIXEL_SIZE = (
+    "foil_thickness was given, but a density also needs the pixel size. Give it by the column "
+    """'pixel size', or by s.axes_manager.signal_axes.set(scale=..., units="nm")."""
+)
 
 
 def reconstruct_images(
@@ -53,6 +57,7 @@ def reconstruct_images(
     device: str | None,
     thickness: float | None = None,
     refine: bool | None = None,
+    includes_depthless: bool = False,
 ) -> DislocationNetwork:
     """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
     if refine:
@@ -64,7 +69,15 @@ def reconstruct_images(
     if min_probability is not None:
         record["min_probability"] = min_probability
 
-    detect = cache(partial(detect_series, recorded.images, recorded.region, device))
+    if recorded.is_planar:
+        _refuse_refining(by_overlay.OBSTACLE if refine else "")
+        if thickness is not None and not recorded.is_calibrated:
+            raise ValueError(ASK_FOR_PIXEL_SIZE)
+        network = by_overlay.reconstruct_planar(recorded, crystal, record, show_progressbar, device)
+        _warn_of_other_frame(network, record["names"][0])
+        return network
+
+    detect = cache(partial(detect_series, recorded.images, recorded.region, device, recorded.marks))
     finder = DirectionFinder(recorded, crystal, detect)
     is_wanted = _is_small(recorded.images, recorded.region) if refine is None else refine
     names = [*reconstruction.STAGES, *(by_contrast.STAGES if is_wanted else []), by_geometry.STAGE]
@@ -76,6 +89,8 @@ def reconstruct_images(
         directions = finder.find()
         probe = recorded.convergence_angle
         obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
+        if includes_depthless:
+            obstacle = "lines without depths were asked for"
         if refine:
             _refuse_refining(obstacle)
         elif refine is not None:
@@ -86,15 +101,14 @@ def reconstruct_images(
         attempt = place_series(finder, directions, thickness, bar.begin)
         attempt.directions.warn()
         record |= attempt.directions.describe()
-        job = _Job(recorded, attempt, crystal, record, thickness, device, bar.begin)
+        job = _Job(
+            recorded, attempt, crystal, record, thickness, device, bar.begin, includes_depthless
+        )
         network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
     assert network.series is not None
-    placed = series_record(network)["names"]
-    warn_if_mispredicted(network.series.prediction, placed)
-    if placed[0] != record["names"][0]:
-        message = f"The result is in the frame of {placed[0]}, as the first image is left out."
-        warnings.warn(message, CalibrationWarning, stacklevel=2)
+    warn_if_mispredicted(network.series.prediction, series_record(network)["names"])
+    _warn_of_other_frame(network, record["names"][0])
     _warn_of_new_indices(network, recorded.notes, crystal)
     return network
 
@@ -107,6 +121,13 @@ def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
     except ValueError as refusal:
         refusal.args = (" ".join([str(refusal), *hints]),)
         raise
+
+
+def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
+    first_placed = series_record(network)["names"][0]
+    if first_placed != first_given:
+        message = f"The result is in the frame of {first_placed}, as the first image is left out."
+        warnings.warn(message, CalibrationWarning, stacklevel=3)
 
 
 def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
@@ -160,6 +181,7 @@ class _Job:
     thickness: float | None
     device: str | None
     begin: Callable[[str], None]
+    includes_depthless: bool
 
     @property
     def orientations(self) -> Orientations:
@@ -181,7 +203,12 @@ class _Job:
         self.begin(by_geometry.STAGE)
         record = self.record | {"why_unrefined": reason, "registered_by": registered_by}
         return by_geometry.finish_geometry(
-            geometry, self.recorded, self.orientations, self.crystal, record
+            geometry,
+            self.recorded,
+            self.orientations,
+            self.crystal,
+            record,
+            self.includes_depthless,
         )
 
     def refine(self) -> DislocationNetwork:

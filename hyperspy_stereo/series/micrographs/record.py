@@ -20,6 +20,7 @@ from hyperspy_stereo.multiview.recorded import ImageSet
 OF_IMAGES = (
     *("image_indices", "names", "fingerprints", "mode", "mode_source", "convergence_angle"),
     *("pixel_size_nm", "binning", "masked_fraction", "is_summed_scan", "image_rotation"),
+    "is_negative",
 )
 OF_NOTES = ("notes_of", "holder_angles", "holder_angles_source", "g_azimuth", "pattern_names")
 
@@ -78,6 +79,8 @@ def describe_reflections(
 def note_microscope(network: DislocationNetwork) -> None:
     """Copy the energy and the probe's angle of a series to where HyperSpy has them."""
     record = series_record(network)
+    if "beam_energy" not in record:
+        return
     microscope = {"beam_energy": record["beam_energy"]}
     if "convergence_angle" in record:
         microscope["convergence_angle"] = record["convergence_angle"][0]

@@ -32,7 +32,8 @@ from hyperspy_stereo.signals import checks
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import WarningLog, set_warnings, warnings_of
 
-OF_GEOMETRY = ("why_unrefined", "working_pixel_nm")  # entries of the record that the fit ends
+# Entries of the record that the fit ends.
+OF_GEOMETRY = ("why_unrefined", "working_pixel_nm", "length_without_depth_px")
 
 
 @one_blas_thread()

@@ -16,6 +16,7 @@ from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
 from hyperspy_stereo.multiview import preparing
 from hyperspy_stereo.multiview.notes.notes import Notes, list_missing, one_per_image
+from hyperspy_stereo.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.reading import conditions, modes
@@ -29,11 +30,8 @@ from hyperspy_stereo.series.reading.pixels import (
     is_image,
     pixel_size_of,
 )
-from hyperspy_stereo.series.reading.region import (
-    check_size,
-    region_of,
-    warn_of_unusual_sizes,
-)
+from hyperspy_stereo.series.reading.points import read_marks, rotate_marks
+from hyperspy_stereo.series.reading.region import check_size, region_of, warn_of_unusual_sizes
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.signals import checks, scan_state
@@ -51,6 +49,9 @@ MIN_SPECIMEN_FRACTION = 0.1  # of an image
 MAX_IMAGES = 60
 HOLE_SEARCH_SIDE_PX = 256
 BATCH_IMAGES = 4  # that are in memory at their full size
+UNUSED_PATTERNS = (
+    "The patterns are not used, since they are indexed by their holder_angles. The given g are."
+)
 
 
 def read_images(
@@ -67,6 +68,7 @@ def read_images(
     mode: Any = None,
     patterns: Any = None,
     pattern_rotation: float | None = None,
+    points: Any = None,
 ) -> ImageSet:
     """Check, bin and mask the images or 4D scans of a series, and complete their notes.
 
@@ -89,26 +91,31 @@ def read_images(
     for signal, name in zip(signals, names, strict=True):
         check_kind(signal, name)
     holder = complete_holder_angles(signals, names, holder_angles)
+    is_planar = _is_planar(names, crystal, holder, g)
+    if is_planar and patterns is not None:
+        warnings.warn(UNUSED_PATTERNS, CalibrationWarning, stacklevel=3)
+        patterns = pattern_rotation = None
     has_patterns = patterns is not None
-    refuse_missing(signals, holder, g, g_azimuth, has_patterns)
-    if holder.is_doubtful:
-        warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
+    if not is_planar:
+        refuse_missing(signals, holder, g, g_azimuth, has_patterns)
+        if holder.is_doubtful:
+            warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
     if has_patterns or g is not None:
         warn_of_unusual_cell(crystal)
     pattern_rotation = _checked_pattern_rotation(pattern_rotation, has_patterns)
 
-    pixel_sizes = []
-    for signal, name in zip(signals, names, strict=True):
-        with prefix_refusals(name):
-            pixel_sizes.append(pixel_size_of(signal))
-            check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
-    size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes)
+    is_calibrated = any(map(has_pixel_size, signals))
+    pixel_sizes = _read_pixel_sizes(signals, names, roi, is_calibrated)
+    size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes) if is_calibrated else []
     typed_modes = modes.checked_modes(mode, len(signals))
-    energy = conditions.common_energy(signals, names)
+    has_energy = any(map(conditions.has_energy, signals))
+    energy = conditions.common_energy(signals, names) if has_energy else np.nan
     convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
     collection = conditions.checked_collection_angle(collection_angle, convergence)
+    angles = [pair or (0.0, 0.0) for pair in holder.angles]
+    needs_arrows = not (has_patterns or is_planar)
     notes = Notes.checked(
-        names, crystal, g, zone_axis, g_azimuth, holder.angles, holder_axis, has_patterns
+        names, crystal, g, zone_axis, g_azimuth, angles, holder_axis, needs_arrows
     )
     if has_patterns:
         _warn_of_unused_arrows(names, g_azimuth)
@@ -120,12 +127,21 @@ def read_images(
         batch = range(first, min(first + BATCH_IMAGES, len(signals)))
         images += _read_batch(signals, names, batch, detector_radius)
     _refuse_copies(images)
-    chosen, mode_sources = modes.choose_modes(signals, images, typed_modes, convergence is not None)
+    marks = read_marks(points, images)
+    marked_points = [[index, *row] for index in marks for row in np.hstack(marks[index]).tolist()]
+    chosen, mode_sources, is_negative = modes.choose_modes(
+        signals, images, typed_modes, convergence is not None
+    )
     images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
+    for index in np.flatnonzero(is_negative).tolist():
+        images[index] = images[index].inverted()
     images = in_threads(_mask_holes, images)
 
     rotations, rotation_hints = find_image_rotations(signals, images, notes.stereo_angles)
-    images = [rotate_back(*each) for each in zip(images, rotations, strict=True)]
+    for index, image in enumerate(images):
+        images[index] = rotate_back(image, rotations[index])
+        if index in marks:
+            marks[index] = rotate_marks(marks[index], image, images[index], rotations[index])
     notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
     indexing = None
     if has_patterns:
@@ -135,7 +151,9 @@ def read_images(
     record = {
         "mode": chosen,
         "mode_source": mode_sources,
-        "beam_energy": energy,
+        "is_negative": is_negative,
+        "marked_points": marked_points or None,
+        "beam_energy": energy if has_energy else None,
         "convergence_angle": convergence,
         "convergence_angle_source": "file" if convergence_angle is None else "given",
         "collection_angle": collection,
@@ -144,7 +162,7 @@ def read_images(
         "holder_angles_source": holder.sources,
         "scan_rotation": read_scan_rotation(signals[0]),
         "image_rotation": rotations.tolist(),
-        "pixel_size_nm": pixel_sizes,
+        "pixel_size_nm": pixel_sizes if is_calibrated else None,
         "binning": [image.binning for image in images],
         "masked_fraction": [round(1 - float(image.is_valid.mean()), 4) for image in images],
         "is_summed_scan": [not is_image(signal) for signal in signals],
@@ -153,6 +171,8 @@ def read_images(
     for angle in ("convergence_angle", "collection_angle"):
         if record[angle] is None:
             del record[f"{angle}_source"]
+    if None in holder.angles:
+        del record["holder_angles"], record["holder_angles_source"]
     region = region_of(roi, signals[0], images[0])
     hints = [*holder.hints, *size_hints, *rotation_hints]
     return ImageSet(
@@ -166,7 +186,32 @@ def read_images(
         indexing,
         pattern_rotation,
         hints,
+        is_planar,
+        is_calibrated,
+        marks,
     )
+
+
+def _is_planar(names: list[str], crystal: Crystal, holder: HolderAngles, g: Any) -> bool:
+    """Return whether a series has reflections to compare, but no tilts that give depths."""
+    if all(hkl is None for hkl in one_per_image(g, "g", len(names))):
+        return False
+    if None in holder.angles:  # a gap among known angles is an oversight
+        return not any(holder.angles)
+    tilts = Notes.checked(names, crystal, None, None, None, holder.angles, None)
+    return bool(tilts.stereo_angles.max() < MIN_STEREO_ANGLE_DEG)
+
+
+def _read_pixel_sizes(
+    signals: Sequence[Signal2D], names: Sequence[str], roi: Any, is_calibrated: bool
+) -> list[float]:
+    """Return the pixel of each image in nm, or 1 if none is calibrated; refuse impossible sizes."""
+    pixel_sizes = []
+    for signal, name in zip(signals, names, strict=True):
+        with prefix_refusals(name):
+            pixel_sizes.append(pixel_size_of(signal) if is_calibrated else 1.0)
+            check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
+    return pixel_sizes
 
 
 def name_images(signals: Sequence[Any]) -> list[str]:
@@ -182,7 +227,7 @@ def refuse_missing(
 ) -> None:
     """Name all that neither the files nor the notes state in one ValueError."""
     names = name_images(signals)
-    missing = list_missing(names, g, g_azimuth, holder.angles, has_patterns)
+    missing = list_missing(names, g, g_azimuth, holder.angles, not has_patterns)
     remarks = []
     if missing:
         remarks.append(
@@ -190,6 +235,8 @@ def refuse_missing(
         )
     if None in holder.angles:
         remarks += holder.hints
+    if not any(holder.angles):
+        remarks.append("For Burgers vectors without depths, the g of each image is enough.")
     if any(lacks_size := [not has_pixel_size(signal) for signal in signals]):
         axes = "signal_axes" if is_image(signals[lacks_size.index(True)]) else "navigation_axes"
         missing.append(
@@ -294,7 +341,7 @@ def _recorded(
     is_drawn = np.zeros(original.shape, bool)
     if is_image(signal):
         is_drawn = preparing.find_drawings(original, partner)
-    pixel_size = pixel_size_of(signal)
+    pixel_size = pixel_size_of(signal) if has_pixel_size(signal) else 1.0
     binning = preparing.fine_binning_for(original.shape, pixel_size)
     intensity, is_valid = preparing.bin_and_mask(original, is_drawn, binning)
     if is_valid.mean() < MIN_SPECIMEN_FRACTION:

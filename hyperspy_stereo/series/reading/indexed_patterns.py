@@ -33,11 +33,7 @@ from hyperspy_stereo.multiview.patterns.recorded import PatternSet
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
 from hyperspy_stereo.series.reading.modes import checked_modes
-from hyperspy_stereo.series.reading.patterns import (
-    name_pattern,
-    open_patterns,
-    read_patterns,
-)
+from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 from hyperspy_stereo.warning_classes import CalibrationWarning

@@ -30,15 +30,20 @@ WORDS = {
 }
 # Ratios of bright to dark details, or their inverses.
 SERIES_RATIO = 1.25  # from which the mean of a series tells its polarity
+NEGATIVE_RATIO = 1.3  # the same against a known mode
 IMAGE_RATIO = 2.0  # the same for one image; measured bright-field images have 0.3 to 1.6
 CHOICES = ", ".join(f'"{mode}"' for mode in MODES)
 
 
 class ChosenModes(NamedTuple):
-    """The mode of each image, and whether it is "given", from the "file" or the "contrast"."""
+    """The mode of each image, and whether it is "given", from the "file" or the "contrast".
+
+    An image `is_negative` if its lines have the opposite contrast to that of its mode.
+    """
 
     modes: list[str]
     sources: list[str]
+    is_negative: list[bool]
 
 
 def checked_modes(mode: Any, count: int) -> list[str | None]:
@@ -90,7 +95,7 @@ def choose_modes(
     # Bright field is the commoner, so that it is taken in doubt.
     is_series_dark = common < np.log(SERIES_RATIO)
 
-    chosen = ChosenModes([], [])
+    chosen = ChosenModes([], [], _find_negatives(candidates, log_ratios))
     doubts: dict[str, list[str]] = {}
     for index, modes in enumerate(candidates):
         is_distinct = abs(log_ratios[index]) > np.log(IMAGE_RATIO)
@@ -101,7 +106,10 @@ def choose_modes(
         chosen.modes.append(mode)
         chosen.sources.append("given" if typed[index] else "contrast" if is_open[index] else "file")
 
-        if is_distinct and looks_dark != has_dark_lines(mode):
+        if chosen.is_negative[index]:
+            looks = "bright" if has_dark_lines(mode) else "dark"
+            reason = f"but the lines seem to be {looks}, as in a negative, and are inverted"
+        elif is_distinct and looks_dark != has_dark_lines(mode):
             reason = f"but the lines seem to be {'dark' if looks_dark else 'bright'}"
         elif is_open[index] and not looks_dark:
             reason = "because the lines seem to be bright"
@@ -116,12 +124,24 @@ def choose_modes(
     for doubt, names in doubts.items():
         subject = "all images" if len(names) == len(images) else ", ".join(names)
         warnings.warn(
-            f"The mode of {subject} is taken to be {doubt}. Give the right mode, once or for each "
-            f"image: {CHOICES}.",
+            f"The mode of {subject} is taken to be {doubt}. If that is wrong, give the "
+            f"right mode, once or for each image: {CHOICES}.",
             ImageQualityWarning,
             stacklevel=4,
         )
     return chosen
+
+
+def _find_negatives(candidates: Sequence[Sequence[str]], log_ratios: np.ndarray) -> list[bool]:
+    """Return which images are negatives; those whose modes have one polarity decide together."""
+    is_negative = np.zeros(len(candidates), bool)
+    for is_dark, sign in ((True, 1), (False, -1)):
+        is_meant = [set(map(has_dark_lines, modes)) == {is_dark} for modes in candidates]
+        if any(is_meant):
+            against_mode = sign * log_ratios[is_meant]
+            are_most_negative = np.median(against_mode) > np.log(NEGATIVE_RATIO)
+            is_negative[is_meant] = are_most_negative & (against_mode > -np.log(IMAGE_RATIO))
+    return is_negative.tolist()
 
 
 def _measure_polarity(image: RecordedImage) -> float:

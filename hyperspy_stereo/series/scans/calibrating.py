@@ -15,9 +15,7 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.joint_fit.camera import OwnCamera, Setup
-from hyperspy_stereo.scan.bands.shared_camera import (
-    wrapped,
-)
+from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
 from hyperspy_stereo.scan.rotation import UNCERTAIN

@@ -25,12 +25,7 @@ from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
 from hyperspy_stereo.joint_fit.joint_search import ENTRANCE, EXIT, NO_FACE, JointSearch
 from hyperspy_stereo.joint_fit.matching import Copies
 from hyperspy_stereo.joint_fit.moves.face_texture import TextureFit, fit_face_texture
-from hyperspy_stereo.joint_fit.placing import (
-    Origin,
-    Reflection,
-    common_lateral,
-    registered,
-)
+from hyperspy_stereo.joint_fit.placing import Origin, Reflection, common_lateral, registered
 from hyperspy_stereo.joint_fit.registration import Pose
 from hyperspy_stereo.joint_fit.result.assembly import assemble_network
 from hyperspy_stereo.joint_fit.result.estimates import estimate_quality, estimate_thickness

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,10 +16,12 @@ from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network, find_new_lines
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import Verdict
+from hyperspy_stereo.multiview.planar.following import Follower
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
@@ -27,6 +29,7 @@ from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
+from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -220,6 +223,7 @@ class Inspector(Editor):
 
     def drag(self, at: ArrayLike, to: ArrayLike) -> Inspector:
         """Move the point at a position to the depth of another, and its neighbours with it."""
+        require_depths(self.lines, "drag()")
         drag = partial(corrections.drag_point, self._seen, self._evidence.cores)
         return self._corrected("drag", drag, at, to)
 
@@ -317,10 +321,23 @@ class Inspector(Editor):
         warn_of_lost_vectors(self.lines, change)
         log.added_to(lines, "edit")
         if by_hand is not None and lines.burgers is not None:
+            if tool != "drag":
+                self._follow_depthless(lines, change)
             judge_new_lines(lines)
             lines = overruling.with_verdicts(lines, by_hand)
         self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
+
+    def _follow_depthless(self, lines: DislocationNetwork, change: Change) -> None:
+        """Find in all images what a change has made of lines without depths."""
+        depthless = np.flatnonzero(find_depthless_lines(self.lines))
+        is_concerned = is_planar(lines) or np.isin(list(change.traces), depthless).any()
+        if is_concerned and (changed := find_new_lines(self.lines, lines)):
+            follow_changed_lines(lines, changed, self._scan_index, self._follower)
+
+    @cached_property
+    def _follower(self) -> Follower:
+        return restore_follower(self._start)
 
     def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
         return describe_edit(edit, self.lines, lines, self.selected)
@@ -353,7 +370,7 @@ class Inspector(Editor):
             paths = lines.split_by_line(lines.points_in_scan[:, :2])
             image.add_collection(LineCollection(paths, color=colour, lw=line_scale(lines.n_lines)))
         move_image(image, self._evidence.corner)
-        if self.selected is None:
+        if self.selected is None or is_planar(self.lines):
             section.set_axis_off()
         else:
             path = traces[self.selected].points[:, :2] / lines.view_geometry.scan_step

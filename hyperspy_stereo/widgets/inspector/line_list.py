@@ -12,6 +12,8 @@ import numpy as np
 from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
+from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 
 ROW = "{:>4} {:>6} {:>5} {:>3} {}"
@@ -49,6 +51,7 @@ class LineList:
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         unsigned = open_sign_vectors(lines, np.searchsorted(lines.line_index, range(len(paths))))
+        answers = list_answers(lines) if is_planar(lines) else []
         for number in np.argsort(labels).tolist():
             path = paths[number]
             order = np.nan if g_dot_b is None else g_dot_b[path[0]]
@@ -57,12 +60,14 @@ class LineList:
             if key not in self._vector_labels:
                 self._vector_labels[key] = path_label(lines, path, frame)
             verdict = self._vector_labels[key]
+            if answers and not verdict:
+                verdict = " or ".join(label_vectors(answers[number], frame))
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
             text = ROW.format(
                 f"{'!' if has_jump[number] else ''}{labels[number]}",
                 _short(lengths[number]),
-                _short(depths[path].mean()),
+                "–" if np.isnan(depths[path]).any() else _short(depths[path].mean()),
                 "" if np.isnan(order) else f"{order:+g}" if order else "0",
                 verdict,
             )

@@ -12,7 +12,13 @@ from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.light_field.by_hand.change import Change, from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
-from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
+from hyperspy_stereo.lines.series.depthless import lacks_depth
+from hyperspy_stereo.lines.series.poses import (
+    inverse_pose,
+    measure_offsets,
+    moved_points,
+    scan_poses,
+)
 from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -41,6 +47,8 @@ class OtherScan:
     def seen(self, lines: DislocationNetwork) -> DislocationNetwork:
         """Return the lines of the series in the frame of this scan."""
         points = moved_points(self.pose, lines.view_geometry.upright(lines.points))
+        if lacks_depth(lines).any():
+            points[:, :2] += self.own_lines.pixel_size * measure_offsets(lines)[:, self.index]
         seen = self.own_lines.replaced(
             points=from_scan(self.own_lines, points),
             line_index=lines.line_index,

@@ -13,13 +13,14 @@ from matplotlib import colormaps
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
-from hyperspy_stereo.plotting.network_scene import depth_scalar
+from hyperspy_stereo.plotting.network_scene import depth_scalar, plot_network
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
@@ -89,19 +90,23 @@ class Panel:
         self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
         is_series = inspector.lines.series is not None
         list_height = LIST_HEIGHT_PX - is_series * VECTOR_HEIGHT_PX
-        scene_size = SCENE_WIDTH_PX, list_height - SCENE_TOOLS_PX
-        self.view = inspector.lines.plot(size=scene_size, show=False, numbers=self._has_numbers)
-        self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
-        self.table = LineList((LIST_WIDTH_PX, list_height), inspector.select)
-        self._hints = {"select": SELECT_HINT + is_series * SERIES_HINT}
+        self._has_depths = not is_planar(inspector.lines)
+        list_size = LIST_WIDTH_PX, list_height
+        if not self._has_depths:  # the list takes the room of the section and of the scene
+            list_size = LIST_WIDTH_PX + SCENE_WIDTH_PX, list_height + round(100 * SECTION_INCH[1])
+        self.table = LineList(list_size, inspector.select)
+        select_hint = SELECT_HINT if self._has_depths else "Click a line in the image or the table."
+        self._hints = {"select": select_hint + is_series * SERIES_HINT}
         self.status = _text(self._hints["select"], STATUS_HEIGHT_PX)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
         self._facts = _text("", PROOF_HEIGHT_PX)
 
         self._section_box = _fixed([], *np.rint(100 * np.array(SECTION_INCH)).astype(int))
-        scene = _fixed([self.view.figure], SCENE_WIDTH_PX, list_height)
         self._left = left = widgets.VBox(layout=rigid(IMAGE_PX))
-        right = widgets.VBox([self._section_box, widgets.HBox([scene, self.table.widget])])
+        right = widgets.VBox([self.table.widget])
+        if self._has_depths:
+            scene = self._build_scene(list_height)
+            right.children = [self._section_box, widgets.HBox([scene, self.table.widget])]
         right.layout.margin = "0 0 4px 8px"
         panes = widgets.HBox([left, right], layout={"flex_flow": "row wrap"})  # on a narrow page
         self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
@@ -116,10 +121,19 @@ class Panel:
         self.widget = widgets.VBox([style, self._tool_bar(), self.status, panes, self._below])
         self.refresh()
 
+    def _build_scene(self, height: int) -> widgets.Box:
+        inspector = self._inspector
+        size = SCENE_WIDTH_PX, height - SCENE_TOOLS_PX
+        self.view: Any = plot_network(
+            inspector.lines, size=size, show=False, numbers=self._has_numbers
+        )
+        self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
+        return _fixed([self.view.figure], SCENE_WIDTH_PX, height)
+
     def _tool_bar(self) -> widgets.HBox:
         inspector = self._inspector
         self._hints |= {name: inspector._tools[name].hint for name in CLICK_TOOLS}
-        if len(inspector._scan_indices) > 1:
+        if len(inspector._scan_indices) > 1 and self._has_depths:
             self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
         self.tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in self._hints],
@@ -157,9 +171,10 @@ class Panel:
         self._clicks = []
         self.table.mark(number)
         self.image.mark(number, [])
-        if not keeps_section or previous is not self._panes:
+        if self._has_depths and (not keeps_section or previous is not self._panes):
             self.section.show(lines, number, number is not None and self._has_jump[number])
-        self._show_tubes(number)
+        if self._has_depths:
+            self._show_tubes(number)
         self._marked = number
         if self.series_bar is None:
             self._show_proof(lines, number)
@@ -200,7 +215,8 @@ class Panel:
             g_dot_b = network.series.g_dot_b[:, scan]
             is_unseen = np.isin(line_verdicts(network)[:, scan], EXTINCT)
         self.image.show_lines(lines, is_unseen, open_points)
-        self.table.show(network, lines.points[:, 2], self._has_jump, g_dot_b)
+        depths = np.where(lacks_depth(network), np.nan, lines.points[:, 2])
+        self.table.show(network, depths, self._has_jump, g_dot_b)
 
     def _show_difference(self) -> None:
         """Show the difference in place of the image while its box is ticked."""

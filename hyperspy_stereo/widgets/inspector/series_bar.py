@@ -197,6 +197,8 @@ def _name_recordings(lines: DislocationNetwork) -> tuple[list[str], list[str]]:
     prefix = "Image " if len(reflections) <= MAX_ROOMY_COLUMNS else ""
     names = [f"{prefix}{image_number(lines, index)}: {g}" for index, g in enumerate(reflections)]
     record = series_record(lines)
+    if "tilt" not in record:
+        return names, record["names"]
     conditions = zip(record["names"], record["zone_axis"], record["tilt"], strict=True)
     tooltips = [
         f"{name}{f', near {zone}' if zone else ''}, tilted by {tilt:.0f}° from the first"

@@ -14,6 +14,8 @@ from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
+from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
@@ -131,7 +133,10 @@ def open_image(lines: DislocationNetwork, index: int) -> tuple[ImageEvidence, Ot
     to_first = np.vstack([inverse_pose(poses[index]), [0, 0, 0, 1]])
     faces = image.map_faces(posed.faces)
     line_maps = [each.line_map for each in posed.images]
-    cores = sweep_cores(line_maps, series.reflections, poses @ to_first, index, faces, step, corner)
+    # Without tilts, the other images cannot say where a drawn line runs.
+    swept = slice(index, index + 1) if is_planar(lines) else slice(0, None)
+    known = line_maps[swept], series.reflections[swept], poses[swept] @ to_first
+    cores = sweep_cores(*known, index - swept.start, faces, step, corner)
 
     evidence = ImageEvidence(series.images[index], corner, cores)
     pose = step * poses[index]
@@ -161,7 +166,11 @@ def _frame_of(
     azimuth = series_of(lines, "inspect").azimuths[index]
     frame.note(
         Crystal={"g": series_record(lines)["g"][index], "azimuth": azimuth},
-        Series={"kind": "images", "corner": step * evidence.corner},
+        Series={
+            "kind": "images",
+            "corner": step * evidence.corner,
+            "depth_advice": series_entry(lines, "depth_advice"),
+        },
     )
     return frame
 

@@ -14,6 +14,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.depthless import is_planar, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import (
@@ -89,6 +90,8 @@ class SeriesInspector(Inspector):
     ) -> None:
         """Check that the images are those of the lines, and go on with a file of corrections."""
         series_images.check_fit(lines)
+        if is_planar(lines):
+            self._why_not_refined = "Without tilts, each correction is judged at once."
         first = series_images.first_of_images(images, lines)
         file, saved = None, Corrections(lines)
         if path is not None:
@@ -127,6 +130,7 @@ class SeriesInspector(Inspector):
         seen_at : (x, y)
             Position of the same point in the second scan.
         """
+        require_depths(self.lines, "triangulate()")
         self._check_index(index, "triangulate")
         line, number = point_at(self._seen, checked_position(at))
         point = traces_of(self._seen)[line].points[number]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from html import escape
+
 import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
@@ -75,7 +77,8 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
     if row.burgers == NONE_FITS:
         return "no candidate for b fits"
     if series.probability[point].any() or any(entry.marks for entry in row.entries):
-        return "b is undecided"
+        of_class = f", of the class {escape(row.answer.vector_class)}"
+        return "b is undecided" + (of_class if row.answer.vector_class else "")
     if series_entry(network, "courses"):  # also a line that only its parallax has given
         return "no vector was fitted to it"
     return "not fitted since it was changed"

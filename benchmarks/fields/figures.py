@@ -1,0 +1,104 @@
+"""Published g·b analyses, against the vectors of their authors.
+
+    python -m benchmarks fields figures FOLDER [--clicked] [--out FOLDER]
+
+FOLDER has a `score.py`, and a folder for each figure with its panels, `notes.csv` and
+`reference.json`. Of the reference, the reconstruction gets only the crystal and the mode, and with
+--clicked the corresponding points. False lines are not scored: look at the overlays of --out.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import runpy
+import time
+import warnings
+from collections import Counter
+from pathlib import Path
+
+import hyperspy.api as hs
+import numpy as np
+
+from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.lines.series.answers import list_answers
+from hyperspy_stereo.lines.series.poses import positions_in_scans
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, fits_no_candidate, line_verdicts
+from hyperspy_stereo.multiview.overlay.marks import Marks
+from hyperspy_stereo.multiview.result.posed_images import PosedImages
+
+WORDS = dict.fromkeys(SHOWN, "visible") | dict.fromkeys(EXTINCT, "invisible")
+
+
+def in_given_pixels(network: DislocationNetwork, positions: np.ndarray) -> np.ndarray:
+    """Return positions (n, S, 2) in the stored images as pixels of the images that were given."""
+    images = PosedImages.of_series(network.series).images
+    corners = np.array([image.corner / image.step for image in images])
+    return (positions + corners) * np.array(network.metadata.Stereo.Series.binning)[:, None]
+
+
+def list_lines(network: DislocationNetwork) -> list[dict]:
+    """Return the lines as the scorer takes them."""
+    panels = network.provenance["Stereo"]["sources"]
+    paths = network.split_by_line(in_given_pixels(network, network.series.positions))
+    verdicts = line_verdicts(network)
+    is_foreign = fits_no_candidate(network)
+    return [
+        {
+            "polylines": dict(zip(panels, paths[line].swapaxes(0, 1), strict=True)),
+            "verdicts": dict(zip(panels, map(WORDS.get, verdicts[line]), strict=True)),
+            "vectors": [] if is_foreign[line] else answer.vectors.tolist() or None,
+        }
+        for line, answer in enumerate(list_answers(network))
+    ]
+
+
+def list_transforms(network: DislocationNetwork) -> dict[str, np.ndarray]:
+    """Return the map from the first panel to each placed one, at the depths of the lines."""
+    if network.metadata.Stereo.Series.image_indices[0] != 0:
+        return {}
+    positions = in_given_pixels(network, positions_in_scans(network, network.points_in_scan))
+    return {
+        panel: Marks(positions[:, 0], positions[:, index]).fit_affine()
+        for index, panel in enumerate(network.provenance["Stereo"]["sources"])
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--clicked", action="store_true", help="give the corresponding points")
+    parser.add_argument("--out", type=Path, help="a folder for the networks and their overlays")
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
+    scorer = runpy.run_path(str(options.folder / "score.py"))
+
+    total = Counter()
+    for path in sorted(options.folder.glob("*/reference.json")):
+        reference = json.loads(path.read_text(encoding="utf-8"))
+        figure = path.parent
+        points = {}
+        if options.clicked:
+            points = {key: (xy["first"], xy["here"]) for key, xy in reference["points"].items()}
+        try:
+            network = reconstruct_series(
+                figure, reference["crystal"], mode=reference["mode"], points=points
+            )
+        except ValueError as refusal:
+            print(f"{figure.name} is refused: {refusal}")
+            total += scorer["score"](reference, [])
+            continue
+        counts = scorer["score"](reference, list_lines(network), list_transforms(network))
+        print(f"{figure.name}: {scorer['summary'](counts)}", flush=True)
+        total += counts
+        if options.out:
+            options.out.mkdir(parents=True, exist_ok=True)
+            network.save(options.out / f"{figure.name}.npz")
+            network.plot_scans(numbers=False).savefig(options.out / f"{figure.name}.png", dpi=150)
+    print(f"processor time: {time.process_time():.0f} s")
+    print(scorer["summary"](total))
+
+
+if __name__ == "__main__":
+    main()

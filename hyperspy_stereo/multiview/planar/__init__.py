@@ -1,0 +1,1 @@
+"""Lines without depths: found in any one image, and followed into the others."""

@@ -1,0 +1,157 @@
+"""The network of images without tilts: all their lines, with vectors by extinction alone."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.crystal.burgers import burgers_vectors
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.verdicts import group_reflections
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG, group_images
+from hyperspy_stereo.multiview.planar.layout import detect_planar, lay_out_views
+from hyperspy_stereo.multiview.reconstruction import STAGES
+from hyperspy_stereo.multiview.recorded import ImageSet
+from hyperspy_stereo.multiview.result.of_geometry import (
+    assemble_on_images,
+    drop_unseen_lines,
+    make_template,
+    pose_images,
+)
+from hyperspy_stereo.multiview.result.of_tracks import list_depthless_segments
+from hyperspy_stereo.multiview.result.posed_images import PosedImages
+from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
+from hyperspy_stereo.progress import stages
+from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
+from hyperspy_stereo.threads import one_blas_thread
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+
+MIN_PROBABILITY = 0.75  # of a vector that is given, by default
+ADVISED_TILT_DEG = 15
+OBSTACLE = "the images have no tilts"
+
+
+@one_blas_thread()
+def reconstruct_planar(
+    recorded: ImageSet,
+    crystal: Crystal,
+    record: dict[str, Any],
+    show_progressbar: bool,
+    device: str | None,
+) -> DislocationNetwork:
+    """Return the lines of a series without tilts; the `record` is that of all its images."""
+    if "holder_angles" in record:
+        _warn_of_small_tilts(recorded.notes)
+    candidates = _list_perfect_vectors(crystal)
+    with stages(STAGES, "Reconstructed", show_progressbar) as bar:
+        detected = detect_planar(recorded, device)
+        bar.begin(STAGES[1])
+        groups = group_images(recorded.notes.g @ crystal.reciprocal)
+        geometry = lay_out_views(detected, recorded.notes.names, groups)
+        bar.begin(STAGES[2])
+        posed = _pose_with_notes(geometry, recorded, crystal)
+        segments = list_depthless_segments(geometry, posed, len(candidates))
+        if not segments:
+            raise ValueError(
+                "No line is found. Check mode, and that the images or their roi show dislocations."
+            )
+
+        notes = recorded.notes.select(geometry.images)
+        record = select_images(record | {"reindexed": []}, geometry.images, geometry.images)
+        record = {"min_probability": MIN_PROBABILITY} | record | _describe_notes(notes, crystal)
+        record["depth_advice"] = _advise_tilt(geometry, record["g"])
+        template = make_template(posed, [recorded.images[n] for n in geometry.images], record)
+        template = template.replaced(units="nm" if recorded.is_calibrated else "px")
+        # The axes are in their standard setting: they only serve to name and to measure vectors.
+        template.crystal_frame = CrystalFrame(crystal.name, crystal.direct, crystal.hexagonal)
+        network = drop_unseen_lines(assemble_on_images(template, segments, candidates, posed, None))
+    note_microscope(network)
+    warn_of_foreign_lines(network)
+    _warn_of_hidden_vectors(notes.g, candidates, template.crystal_frame)
+    return network
+
+
+def _list_perfect_vectors(crystal: Crystal) -> np.ndarray:
+    """Return the indices (K, 3) of the candidates; the second half is opposite to the first."""
+    uvw = [b.uvw for b in burgers_vectors(crystal) if is_positive(b.uvw) and not b.partial]
+    if not uvw:
+        raise ValueError(
+            f"{crystal.name} has no perfect Burgers vectors: make a Crystal with "
+            "burgers=(BurgersFamily(...),)."
+        )
+    positive = np.array(uvw, float)
+    return np.vstack([positive, 0.0 - positive])
+
+
+def _pose_with_notes(geometry: Geometry, recorded: ImageSet, crystal: Crystal) -> PosedImages:
+    images = [recorded.images[index] for index in geometry.images]
+    notes = recorded.notes.select(geometry.images)
+    region = None if recorded.region.all() else recorded.region
+    posed = pose_images(geometry, images, [None] * len(images), crystal, None, region)
+    azimuths = np.where(notes.has_g, notes.g_azimuth, np.nan)
+    with_notes = [
+        replace(image, noted_g=tuple(g), noted_azimuth=azimuth)
+        for image, g, azimuth in zip(posed.images, notes.g, azimuths, strict=True)
+    ]
+    return replace(posed, images=with_notes)
+
+
+def _describe_notes(notes: Notes, crystal: Crystal) -> dict[str, Any]:
+    has_four = crystal.hexagonal
+    return {
+        "g": [plane_label(hkl, has_four) if any(hkl) else "" for hkl in notes.g.tolist()],
+        "zone_axis": [
+            direction_label(uvw, has_four) if any(uvw) else "" for uvw in notes.zone_axis.tolist()
+        ],
+        "g_azimuth": np.where(notes.has_g, notes.g_azimuth, np.nan).tolist(),
+        "registered_by": "features",
+        "why_unrefined": OBSTACLE,
+    }
+
+
+def _advise_tilt(geometry: Geometry, reflections: Sequence[str]) -> str:
+    """Return a sentence on the further image that would give a depth to most lines."""
+    lengths = np.array([view.crests.strengths.sum() for view in geometry.views])
+    richest = reflections[int(np.argmax(lengths * [bool(g) for g in reflections]))]
+    return (
+        f"For depths, record {f'g = {richest}' if richest else 'a reflection'} again, tilted by "
+        f"{ADVISED_TILT_DEG}° along its Kikuchi band, and give the holder_angles of all images."
+    )
+
+
+def _warn_of_small_tilts(notes: Notes) -> None:
+    if notes.holder_angles.any():
+        warnings.warn(
+            f"The lines get no depths: by their holder angles, the images are at most "
+            f"{notes.stereo_angles.max():.1f}° apart, and depths need {MIN_STEREO_ANGLE_DEG:.0f}° "
+            "or more. Check that holder_angles are in degrees.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+
+
+def _warn_of_hidden_vectors(g: np.ndarray, candidates: np.ndarray, frame: CrystalFrame) -> None:
+    shows, _ = group_reflections(g, candidates)
+    hidden = [frame.vector_label(uvw) for uvw in candidates[~shows.any(axis=0)] if is_positive(uvw)]
+    if np.linalg.matrix_rank(g) < 2:
+        message = (
+            "The lines have no Burgers vectors: these need placed images under at least two "
+            "directions of g."
+        )
+    elif hidden:
+        message = (
+            f"Lines with b = ±{' or ±'.join(hidden)} are invisible under all these reflections, "
+            "and are missing from all counts. Add a reflection from another zone."
+        )
+    else:
+        return
+    warnings.warn(message, ImageQualityWarning, stacklevel=4)

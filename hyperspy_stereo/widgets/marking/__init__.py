@@ -1,0 +1,1 @@
+"""Corresponding points in the images of a series, by the mouse."""
