@@ -695,6 +695,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         *,
         indices: Sequence[int] | None = None,
         path: str | Path | None = None,
+        answers: bool = False,
     ) -> pd.DataFrame:
         """Return the table of g·b for a paper, with one column for each reflection of a series.
 
@@ -707,6 +708,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
             reflection has a column, with the median verdict of its images.
         path : str or Path, optional
             A ``.csv`` or ``.tex`` file that receives the table. The LaTeX needs no package.
+        answers : bool
+            Whether `vectors`, `class` and `basis` of :meth:`contrast_table` follow. They always do
+            if a line has no depth.
 
         Returns
         -------
@@ -715,7 +719,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             `probability` of that vector; and entries such as "invisible (0)", which are the
             verdict on the contrast and the g·b of the vector. An asterisk marks what was set by
             hand, † a reflection whose images disagree, and ! a verdict that contradicts the
-            vector. The `vectors`, `class` and `basis` of :meth:`contrast_table` follow.
+            vector.
 
         Raises
         ------
@@ -728,7 +732,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import tabulate_evidence
 
-        return tabulate_evidence(self, lines, indices, path)
+        return tabulate_evidence(self, lines, indices, path, answers)
 
     def class_table(self) -> pd.DataFrame:
         """Return the `lines`, `length` and `fraction` of each class of Burgers vectors in a series.

@@ -13,7 +13,11 @@ from scipy.spatial.distance import cdist
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystallography.evidence_table.choosing import choose_typical, group_columns
+from hyperspy_stereo.crystallography.evidence_table.choosing import (
+    choose_examples,
+    choose_typical,
+    group_columns,
+)
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.series.record import Series
@@ -76,6 +80,17 @@ def test_the_table_has_one_column_for_each_known_reflection(network, tmp_path):
     pd.testing.assert_frame_equal(pd.read_csv(tmp_path / "evidence.csv"), pd.DataFrame(table))
     by_image = network.evidence_table(indices=[0, 2, 3])
     assert list(by_image)[3:] == ["(200) image 1", "(200) image 3", "(?) image 4"]
+
+
+def test_a_vector_states_its_basis_and_a_contradiction_is_marked(network):
+    table = network.evidence_table(answers=True)
+    assert table["class"].tolist() == ["1/2<110>"] * 2
+    assert all(basis.startswith("extinctions") for basis in table.basis)
+
+    wrong = network.replaced()
+    wrong.burgers = np.where(network.line_index[:, None] == 0, (0.5, 0, 0.5), network.burgers)
+    assert wrong.evidence_table()["(200)"][0] == "invisible! (+1)"
+    assert choose_examples(wrong, 1) == [1]
 
 
 def test_a_rotated_image_gets_its_own_arrow(network):

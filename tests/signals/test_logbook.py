@@ -166,9 +166,9 @@ def test_arrows_beside_patterns_are_said_to_be_unused(read):
 
 def test_all_that_is_missing_is_named_at_once(read):
     images = [hs.signals.Signal2D(foil(seed)) for seed in (0, 1)]
-    words = r"(?s)g_azimuth for image 2.*holder_angles for each.*pixel size of each.*energy"
+    words = r"(?s)g_azimuth for image 2.*holder_angles for image 2.*pixel size of each.*energy"
     with pytest.raises(ValueError, match=words):
-        read(images, g=(2, 0, 0), g_azimuth=[5, None])
+        read(images, g=(2, 0, 0), g_azimuth=[5, None], holder_angles=[8, None])
 
 
 @pytest.mark.parametrize("name", ["notes.csv", "notes.xlsx"])

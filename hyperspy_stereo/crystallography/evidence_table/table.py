@@ -16,6 +16,7 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.record.labels import find_numbered_lines
+from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.record import UNKNOWN_G, reflection_labels, scan_names, series_of
 
 if TYPE_CHECKING:
@@ -27,6 +28,7 @@ def tabulate_evidence(
     lines: int | Sequence[int] | None,
     indices: Sequence[int] | None,
     path: str | Path | None,
+    answers: bool,
 ) -> pd.DataFrame:
     """See `DislocationNetwork.evidence_table`."""
     columns = group_columns(series_of(network, "evidence_table"), indices)
@@ -41,9 +43,10 @@ def tabulate_evidence(
     ]
     table = pd.DataFrame(cells, columns=["line", "burgers", "probability", *heads]).round(2)
 
-    table["vectors"] = [", ".join(row.remaining) for row in rows]
-    table["class"] = [row.answer.vector_class for row in rows]
-    table["basis"] = [row.answer.basis for row in rows]
+    if answers or lacks_depth(network).any():
+        table["vectors"] = [", ".join(row.remaining) for row in rows]
+        table["class"] = [row.answer.vector_class for row in rows]
+        table["basis"] = [row.answer.basis for row in rows]
     if path is not None:
         path, suffix = path_to_write(path, (".csv", ".tex"))
         kinds.EVIDENCE_TABLE.check_target(path)

@@ -13,6 +13,7 @@ import numpy as np
 from scipy import fft, ndimage
 from scipy.optimize import minimize
 
+from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.multiview.overlay.marks import map_positions
 
 TILE_CELLS = 16
@@ -111,16 +112,17 @@ def _search_maps(votes: np.ndarray, tiles: np.ndarray) -> tuple[np.ndarray, np.n
     y, x = np.indices(best_votes.shape) - max_shift
     discounts = np.float32(1 - SHIFT_DISCOUNT * np.hypot(x, y) / max_shift)
 
+    by_column = np.ascontiguousarray(votes.swapaxes(0, 1))
     steps = [np.array(each) for each in product(STRAINS, repeat=2) if np.hypot(*each) < MAX_STRAIN]
     for per_x in steps:
-        rows = _add_shifted(
-            votes.swapaxes(0, 1), np.outer(columns_x, np.add(per_x, (1, 0))), radius
-        )
+        rows = _add_shifted(by_column, np.outer(columns_x, np.add(per_x, (1, 0))), radius)
         for per_y in steps:
             squared_strain = float(per_x @ per_x + per_y @ per_y) / MAX_STRAIN**2
             if squared_strain > 1:
                 continue
-            total = _add_shifted(rows, np.outer(rows_y, np.add(per_y, (0, 1))), max_shift)
+            (total,) = _add_shifted(
+                rows[:, None], np.outer(rows_y, np.add(per_y, (0, 1))), max_shift
+            )
             total *= discounts * (1 - STRAIN_DISCOUNT * squared_strain)
             if total.max() > best_votes.max():
                 best_strain = np.column_stack([per_x, per_y])
@@ -135,16 +137,26 @@ def _search_maps(votes: np.ndarray, tiles: np.ndarray) -> tuple[np.ndarray, np.n
 
 
 def _add_shifted(maps: np.ndarray, offsets: np.ndarray, radius: int) -> np.ndarray:
-    """Return the sum of squares that are cut from maps (n, ..., h, w), off their middles."""
+    """Return the sums (m, side, side) of squares from maps (n, m, h, w), off their middles."""
     side = 2 * radius + 1
     height, width = maps.shape[-2:]
-    total = np.zeros((*maps.shape[1:-2], side, side), np.float32)
-    corners = np.rint(offsets).astype(int) + np.array([width, height]) // 2 - radius
-    for values, (left, top) in zip(maps, corners.tolist(), strict=True):
-        part = values[..., max(top, 0) : max(top + side, 0), max(left, 0) : max(left + side, 0)]
-        y, x = max(-top, 0), max(-left, 0)
-        total[..., y : y + part.shape[-2], x : x + part.shape[-1]] += part
+    total = np.zeros((maps.shape[1], side, side), np.float32)
+    corners = np.rint(offsets).astype(np.int64) + np.array([width, height]) // 2 - radius
+    _add_squares(maps, corners, total)
     return total
+
+
+@compiled(nogil=True)
+def _add_squares(maps: np.ndarray, corners: np.ndarray, total: np.ndarray) -> None:
+    n_maps, n_layers, height, _ = maps.shape
+    for index in range(n_maps):
+        left, top = corners[index, 0], corners[index, 1]
+        for layer in range(n_layers):
+            for y in range(max(top, 0), min(top + total.shape[1], height)):
+                values = maps[index, layer, y, max(left, 0) :]
+                sums = total[layer, y - top, max(-left, 0) :]
+                for x in range(min(len(values), len(sums))):
+                    sums[x] += values[x]
 
 
 def _fit_map(

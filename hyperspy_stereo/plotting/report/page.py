@@ -173,7 +173,7 @@ def _series_evidence(network: Any) -> dict[str, str]:
     """Return the sections that support the vectors and the depths of a series."""
     footnotes = "; ".join(f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items())
     note = f"The contrast of each line, with the g·b of its vector in brackets; {footnotes}."
-    table = _table(network.evidence_table(), network.units, note)
+    table = _table(network.evidence_table(answers=True), network.units, note)
     return {
         "Contrast under each reflection": evidence_html(network) + table,
         "Check by prediction": prediction_html(network),
