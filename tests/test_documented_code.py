@@ -142,7 +142,7 @@ def names(page, request, series_fitted_once, tmp_path, monkeypatch):
         datasets.write_example("series")
     elif page.name in AFTER_THE_FIELD:
         exec(blocks(ROOT / "docs" / "getting_started.md", "python")[0], assumed)
-    elif page.name != "images.md":  # which writes its own files
+    elif page.name not in ("images.md", "without_tilts.md"):  # which write their own files
         shutil.copytree(request.getfixturevalue("written"), tmp_path, dirs_exist_ok=True)
         request.getfixturevalue("small")
         if page.name != "files.md":

@@ -1034,6 +1034,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             If the network has no matches of that view, view or width are out of range or no
             numbers, or the shape of the images is not known.
         """
+        require_depths(self, "disparity_map()")
         views = self.views
         if isinstance(view, bool | np.bool_) or not isinstance(view, Integral):
             raise TypeError(

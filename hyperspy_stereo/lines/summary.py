@@ -171,7 +171,7 @@ def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
 def _class_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     """Return the number of lines in each class, if there are several."""
     counts = Counter(answer.vector_class for answer in list_answers(network))
-    parts = [f"{counts[name]} {name}" for name in list_classes(network) if counts[name]]
+    parts = [f"{counts[name]} lines of {name}" for name in list_classes(network) if counts[name]]
     return [("classes", ", ".join(parts))] if len(parts) > 1 else []
 
 
