@@ -16,7 +16,7 @@ from hyperspy_stereo.threads import in_threads
 SAME_PLACE_CELLS = 6.0
 # In standard deviations:
 MIN_ONE_SIDED_LEAD = 2.0  # which unrelated images reach now and then
-MIN_LEAD = 3.0  # mean of both directions
+MIN_LEAD = 2.7  # mean of both directions
 SURE_LEAD = 5.0
 CLEAR_LEAD = 8.0  # from which further views do not change a place
 # Cells along a view. The fine ones resolve texture, such as ion damage, and take much longer.

@@ -27,7 +27,7 @@ POINTS = FileKind("corresponding points", lambda path: FORMAT.encode() in path.r
 # As fractions of the side of an image:
 MIN_EXTENT = 0.05
 MAX_RESIDUAL = 0.08
-MAX_STRETCH = 1.6  # of one direction against the other, which a tilt by 50° gives
+MAX_STRETCH = 2.5  # of one direction against the other; far zones of an inclined foil reach 2
 EXAMPLE = "points={2: (xy_in_first_image, xy_in_image_2)}"
 
 
