@@ -124,9 +124,8 @@ class Panel:
     def _build_scene(self, height: int) -> widgets.Box:
         inspector = self._inspector
         size = SCENE_WIDTH_PX, height - SCENE_TOOLS_PX
-        self.view: Any = plot_network(
-            inspector.lines, size=size, show=False, numbers=self._has_numbers
-        )
+        view = plot_network(inspector.lines, size=size, show=False, numbers=self._has_numbers)
+        self.view = cast(Any, view)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
         return _fixed([self.view.figure], SCENE_WIDTH_PX, height)
 
