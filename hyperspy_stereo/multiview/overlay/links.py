@@ -25,7 +25,7 @@ class Links:
         self._angles = stereo_angles(rotations)
         self._by_hand = {(0, index): each for index, each in marks.items()}
         self._by_hand |= {(index, 0): each.reversed() for index, each in marks.items()}
-        self._found: dict[tuple[int, int], Marks | None] = {}
+        self._by_overlay: dict[tuple[int, int], Marks | None] = {}
 
     def by_hand(self, view: int, others: Iterable[int]) -> Iterator[tuple[int, Marks]]:
         """Yield each other view that the user has linked to a view, with its points first."""
@@ -63,13 +63,14 @@ class Links:
         return Overlays(self._views)
 
     def _overlay(self, first: int, other: int) -> Marks | None:
-        if (first, other) not in self._found:
+        """Return the points that two views share; each pair is searched once."""
+        if (first, other) not in self._by_overlay:
             # Tiles of the view with fewer lines vote first, whatever the order of the images.
             fixed, moving = sorted((first, other), key=lambda n: len(self._views[n].crests.angles))
             marks = self._search(fixed, moving)
-            self._found[fixed, moving] = marks
-            self._found[moving, fixed] = marks and marks.reversed()
-        return self._found[first, other]
+            self._by_overlay[fixed, moving] = marks
+            self._by_overlay[moving, fixed] = marks and marks.reversed()
+        return self._by_overlay[first, other]
 
     def _search(self, fixed: int, moving: int) -> Marks | None:
         placed = {fixed: np.eye(3)}

@@ -93,6 +93,7 @@ def _list_perfect_vectors(crystal: Crystal) -> np.ndarray:
 
 
 def _pose_with_notes(geometry: Geometry, recorded: ImageSet, crystal: Crystal) -> PosedImages:
+    """Return the placed images with their noted g, as they have no orientation to give it."""
     images = [recorded.images[index] for index in geometry.images]
     notes = recorded.notes.select(geometry.images)
     region = None if recorded.region.all() else recorded.region
