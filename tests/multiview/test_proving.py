@@ -11,7 +11,11 @@ from hyperspy_stereo.multiview.posing.placing import place_views
 from hyperspy_stereo.multiview.posing.proving import fits_marks
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.multiview.visibility.extinctions import pool_inseparable
-from hyperspy_stereo.multiview.visibility.faint_areas import find_faint_areas
+from hyperspy_stereo.multiview.visibility.faint_areas import (
+    find_drowning_areas,
+    find_faint_areas,
+    list_neighbours,
+)
 from tests.multiview.drawn_views import (
     TILTS,
     distort,
@@ -34,9 +38,18 @@ def true_marks(view):
 def test_a_pile_up_may_vanish_but_not_lines_of_different_vectors():
     lines = Polylines([np.linspace((0, 8 * n, 0), (60, 8 * n, 0), 20) for n in range(6)])
     alike = np.array([[True] * 6, [False] * 6])
-    assert not find_faint_areas(lines, alike, ~alike).any()
+    neighbours = list_neighbours(lines)
+    assert not find_faint_areas(neighbours, alike, ~alike).any()
     mixed = np.vstack([alike, np.arange(6) % 2 == 0])
-    assert find_faint_areas(lines, mixed, ~mixed).sum(axis=1).tolist() == [0, 6, 0]
+    assert find_faint_areas(neighbours, mixed, ~mixed).sum(axis=1).tolist() == [0, 6, 0]
+
+
+def test_a_dark_background_hides_a_line_unless_a_neighbour_shows_on_it():
+    lines = Polylines([np.linspace((0, y, 0), (60, y, 0), 20) for y in (0, 20, 300)])
+    backgrounds = np.array([[1.5, 1.3, 0], [1.5, 0, 1.5]])
+    is_clear = np.array([[False, True, True]] * 2)
+    is_drowning = find_drowning_areas(list_neighbours(lines), backgrounds, is_clear)
+    assert is_drowning[:, 0].tolist() == [False, True]
 
 
 def test_only_a_verdict_parts_the_vectors_of_a_class():

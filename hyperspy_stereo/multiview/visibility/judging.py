@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.lines.series.verdicts import MIN_JUDGED_FRACTION, Verdict
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, MIN_JUDGED_FRACTION, SHOWN, Verdict
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.visibility.appearance import Appearance
-from hyperspy_stereo.multiview.visibility.faint_areas import find_faint_areas
+from hyperspy_stereo.multiview.visibility.faint_areas import (
+    find_drowning_areas,
+    find_faint_areas,
+    list_neighbours,
+)
 from hyperspy_stereo.multiview.visibility.reader import list_inputs, load_readers, read_segments
 
 MIN_SHOWN_LOG_ODDS = 0.3
@@ -23,7 +27,6 @@ MIN_CLEARANCE = 0.7  # mean along a line that is not overlapped
 MIN_STRONG_AMPLITUDE = 1.15
 MIN_RESIDUAL_AMPLITUDE = 0.35
 MIN_CONTOUR_BACKGROUND = 0.8
-MIN_DROWNING_BACKGROUND = 1.2
 MIN_RESIDUAL_DETECTION = 0.3
 
 
@@ -64,14 +67,15 @@ def judge_lines(
     is_crowded = average(appearance.clearance, inputs.is_inside) < MIN_CLEARANCE
     background = average(appearance.background, appearance.clearance)
     is_shaded = background > MIN_CONTOUR_BACKGROUND
-    is_drowned = is_extinct & (background > MIN_DROWNING_BACKGROUND)
+    neighbours = list_neighbours(lines)
+    is_drowned = is_extinct & find_drowning_areas(neighbours, background, is_shown & ~is_unclear)
     amplitude = average(appearance.strengths[:, 2], appearance.clearance) ** 2
     detection = average(appearance.detection, appearance.clearance)
     conditions = {
         Verdict.OUTSIDE: ~is_in_view,
         Verdict.OVERLAPPED: is_unclear & is_crowded,
         Verdict.BEND_CONTOUR: (is_unclear & is_shaded) | is_drowned,
-        Verdict.FAINT_AREA: is_extinct & find_faint_areas(lines, is_shown, is_extinct),
+        Verdict.FAINT_AREA: is_extinct & find_faint_areas(neighbours, is_shown, is_extinct),
         Verdict.UNCLEAR: (np.abs(margins) < MIN_JUDGED_LOG_ODDS) | (margins * of_reflection < 0),
         Verdict.STRONG: (margins > 0) & (amplitude > MIN_STRONG_AMPLITUDE),
         Verdict.VISIBLE: margins > 0,
@@ -81,3 +85,22 @@ def judge_lines(
     verdicts = np.select(list(conditions.values()), list(conditions), Verdict.INVISIBLE)
     is_judged = np.isin(verdicts, [verdict for verdict in Verdict if verdict.is_judged])
     return Judgement(verdicts.T.astype(np.uint8), (is_judged * margins).T)
+
+
+def with_known_margins(judgement: Judgement, known: Mapping[int, np.ndarray]) -> Judgement:
+    """Return a judgement in which some lines have other margins (S,); NaN is beyond an image."""
+    verdicts, margins = judgement.verdicts.copy(), judgement.margins.copy()
+    for line, own in known.items():
+        is_shown, is_extinct = own >= MIN_JUDGED_LOG_ODDS, own <= -MIN_JUDGED_LOG_ODDS
+        before = verdicts[line]
+        verdicts[line] = np.select(
+            [np.isnan(own), is_shown, is_extinct],
+            [
+                Verdict.OUTSIDE,
+                np.where(np.isin(before, SHOWN), before, Verdict.VISIBLE),
+                np.where(np.isin(before, EXTINCT), before, Verdict.RESIDUAL),
+            ],
+            Verdict.UNCLEAR,
+        )
+        margins[line] = np.where(is_shown | is_extinct, own, 0)
+    return Judgement(verdicts, margins)
