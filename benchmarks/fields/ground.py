@@ -141,51 +141,90 @@ def load_field(path: Path, chosen: Iterable[int] = range(8)) -> tuple[list, dict
     return load_area(path, tuple(chosen))
 
 
+class Mounting(NamedTuple):
+    """A crystal in its holder: `level` in the cradle, and with `settings` for its `conditions`."""
+
+    microscope: Microscope
+    holder_axis: float
+    conditions: list[Condition]
+    level: FoilOrientation
+    settings: list[Setting]
+    bend: np.ndarray
+
+    @classmethod
+    def draw(cls, rng: np.random.Generator, plan: Plan) -> Mounting:
+        cone_mrad = round(rng.uniform(7, 11), 1) if is_scanned(plan.mode) else 1.0
+        microscope = Microscope(
+            voltage=VOLTAGE_KV, convergence_angle=cone_mrad, pixel_size=plan.pixel_size
+        )
+        holder_axis, azimuth = rng.uniform(-180, 180, 2)
+        conditions = _draw_conditions(rng, plan)
+        material = crystal(plan.material)
+        level, settings = mount_crystal(material, conditions, VOLTAGE_KV, holder_axis, azimuth)
+        return cls(microscope, holder_axis, conditions, level, settings, _draw_bend(rng))
+
+    def tilt(
+        self, rng: np.random.Generator, plan: Plan, foil: PreparedFoil, setting: Setting
+    ) -> RemountedFoil:
+        """Return the bent foil under one setting, after it has moved."""
+        field = plan.side * plan.pixel_size
+        shift = rng.uniform(-0.5, 0.5, 2) * MAX_SHIFT_FRACTION * field
+        tilted = remount_foil(foil, *setting[:2], shift, (field, field))
+        return bend_lattice(tilted, self.bend)
+
+    def focus(self, rng: np.random.Generator, foil: PreparedFoil) -> Microscope:
+        """Return the microscope, roughly focused on a foil."""
+        return replace(self.microscope, focus_depth=rng.normal(foil.specimen.thickness / 2, 150))
+
+
 def simulate_field(seed: int, plan: Plan) -> tuple[np.ndarray, dict]:
     """Return the eight images of a field, and its settings, notes and truths."""
     rng = np.random.default_rng(seed)
-    cone_mrad = round(rng.uniform(7, 11), 1) if is_scanned(plan.mode) else 1.0
-    microscope = Microscope(
-        voltage=VOLTAGE_KV, convergence_angle=cone_mrad, pixel_size=plan.pixel_size
-    )
-    holder_axis, azimuth = rng.uniform(-180, 180, 2)
-    conditions = _draw_conditions(rng, plan)
-    material = crystal(plan.material)
-    level, settings = mount_crystal(material, conditions, VOLTAGE_KV, holder_axis, azimuth)
-    bend = _draw_bend(rng)
-    field, shape = plan.side * plan.pixel_size, (plan.side, plan.side)
-    foil = _draw_foil(rng, plan, level, min(FOIL_PER_FIELD * field, field + MAX_MARGINS_NM))
+    mounting = Mounting.draw(rng, plan)
+    foil, density = draw_empty_foil(rng, plan, mounting.level)
+    foil = fill_with_slip(rng, foil, mounting.level, density)
     sources = StrainSources.of_foil(foil)
-    foil = _trim_lines(foil)
+    foil = trim_lines(foil)
     boundary = Boundary([*rng.uniform(0.35, 0.65, 2) * foil.specimen.size, 0], _draw_normal(rng))
     misorientation = 1e-3 * rng.normal(0, BOUNDARY_MRAD, 2)
 
-    bare_images, foils = [], []
-    for orientation, excitation_error, _ in settings:
-        shift = rng.uniform(-0.5, 0.5, 2) * MAX_SHIFT_FRACTION * field
-        tilted = remount_foil(foil, orientation, excitation_error, shift, (field, field))
-        tilted = _bend_lattice(tilted, bend)
+    bare_images, foils, shape = [], [], (plan.side, plan.side)
+    for setting in mounting.settings:
+        tilted = mounting.tilt(rng, plan, foil, setting)
         if plan.has_boundary:
             tilted = _add_boundary(tilted, boundary, misorientation)
-        focused = replace(microscope, focus_depth=rng.normal(foil.specimen.thickness / 2, 150))
+        focused = mounting.focus(rng, foil)
         if plan.is_sketched:
             bare_images.append(_sketch_lines(tilted, plan))
         else:
             bare_images.append(simulate_micrograph(tilted, sources, focused, plan.mode, shape))
         foils.append(tilted)
+    return record_field(rng, plan, mounting, bare_images, foils)
 
+
+def record_field(
+    rng: np.random.Generator,
+    plan: Plan,
+    mounting: Mounting,
+    bare_images: list[np.ndarray],
+    foils: list[RemountedFoil],
+) -> tuple[np.ndarray, dict]:
+    """Return the recorded images of some tilted foils, with their settings, notes and truths."""
+    microscope, holder_axis, conditions, level, settings, _ = mounting
     distortions = [np.eye(3)] + [_draw_distortion(rng, plan.side) for _ in foils[1:]]
-    images = _record_images(rng, plan, bare_images, foils, microscope, distortions)
+    images = record_images(rng, plan, bare_images, foils, microscope, distortions)
     truths = []
     for tilted, setting, distortion in zip(foils, settings, distortions, strict=True):
         truth = _describe_image(tilted, foils[0], setting, microscope, plan)
         from_first = np.linalg.inv(np.vstack([truth["series"]["to_a"], [0, 0, 0, 1]]))
         to_pixels = distortion[:2] @ np.vstack([from_first[:2] / plan.pixel_size, from_first[3]])
         truths.append(truth | {"a_to_pixels": to_pixels.tolist(), "mode": plan.mode})
-    given = {"crystal": material.name, "mode": plan.mode}
+    given = {"crystal": level.crystal.name, "mode": plan.mode}
     given["holder_axis"] = round(holder_axis + rng.normal(0, AXIS_ERROR_DEG))
     if plan.mode == "BF-STEM":
-        given |= {"convergence_angle": cone_mrad, "collection_angle": cone_mrad}
+        given |= dict.fromkeys(
+            ("convergence_angle", "collection_angle"), microscope.convergence_angle
+        )
     notes = _take_notes(rng, conditions, settings)
     return images, {"settings": given, "notes": notes, "truths": truths}
 
@@ -222,9 +261,12 @@ def _draw_conditions(rng: np.random.Generator, plan: Plan) -> list[Condition]:
     return firsts[:3] + seconds[:3] + firsts[3:] + seconds[3:]
 
 
-def _draw_foil(
-    rng: np.random.Generator, plan: Plan, level: FoilOrientation, width: float
-) -> PreparedFoil:
+def draw_empty_foil(
+    rng: np.random.Generator, plan: Plan, level: FoilOrientation
+) -> tuple[PreparedFoil, float]:
+    """Draw a wedge that is wider than its field, and a density of lines for it in 1/nm²."""
+    field = plan.side * plan.pixel_size
+    width = min(FOIL_PER_FIELD * field, field + MAX_MARGINS_NM)
     thickness = rng.uniform(*plan.thickness)
     density = rng.uniform(*LINE_PER_AREA) / thickness
     inclination = rng.uniform(0, MAX_INCLINATION_DEG)
@@ -238,10 +280,10 @@ def _draw_foil(
         is_relaxed=plan.is_relaxed,
         seed=int(rng.integers(2**31)),
     )
-    return fill_with_slip(rng, empty, level, density)
+    return empty, density
 
 
-def _trim_lines(foil: PreparedFoil) -> PreparedFoil:
+def trim_lines(foil: PreparedFoil) -> PreparedFoil:
     """Return a foil whose lines end at its faces, and have points 1 nm apart."""
     lines, kinds = [], []
     for line, kind in zip(foil.specimen.dislocations, foil.specimen.kinds, strict=True):
@@ -274,7 +316,8 @@ def _draw_bend(rng: np.random.Generator) -> np.ndarray:
     return 1e-3 * rng.uniform(*BEND_MRAD) * relative[..., None] * rng.normal(size=(3, 3, 2))
 
 
-def _bend_lattice(foil: RemountedFoil, bend: np.ndarray) -> RemountedFoil:
+def bend_lattice(foil: RemountedFoil, bend: np.ndarray) -> RemountedFoil:
+    """Return a tilted foil with the polynomials of `_draw_bend`."""
     g = foil.specimen.beam.g[:2]
     along_band = np.array([g[1], -g[0]]) / np.linalg.norm(g)
     specimen = replace(foil.specimen, bend=bend @ g)
@@ -300,7 +343,7 @@ def _draw_distortion(rng: np.random.Generator, side: int) -> np.ndarray:
     return distortion
 
 
-def _record_images(
+def record_images(
     rng: np.random.Generator,
     plan: Plan,
     bare_images: list[np.ndarray],

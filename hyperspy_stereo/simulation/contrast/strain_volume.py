@@ -126,14 +126,14 @@ def strain_volume(
     lines, faults = foil.sources_of_strain()
     segments = straight_segments(lines)
     steps = displacement_steps(segments, basis, specimen.poisson_ratio, x, y, z)
-    _add_faults(steps, faults, basis, x, y, z)
+    add_faults(steps, tabulate_faults(faults), basis, x, y, z)
     steps += (height * foil.bending_at(x, y[:, None])).astype(np.float32)
     deviations = _typical_deviations(steps, height, grains)
     add_grains(steps[:, 0], foil, x, y, depths)
     if foil.cluster_radius:
         _add_clusters(steps[:, 0], foil, float(np.linalg.norm(basis[0])), x, y, z)
     for inclusion in foil.inclusions:
-        _add_misfit(steps, inclusion, basis, x, y, z)
+        add_misfit(steps, inclusion, basis, x, y, z)
 
     coarse = [
         np.arange(axis[0], axis[-1] + COARSE_SPACING_NM, COARSE_SPACING_NM) for axis in (x, y, z)
@@ -146,7 +146,7 @@ def strain_volume(
     lateral = [height * _interpolated(gradient[:, :, axis], coarse, on_scan) for axis in (0, 1)]
 
     if any(inclusion.emptiness for inclusion in foil.inclusions):
-        emptiness = _emptiness(foil.inclusions, x, y, z[1:])
+        emptiness = map_emptiness(foil.inclusions, x, y, z[1:])
         steps = np.concatenate([steps, emptiness[:, None]], axis=1)
     by_phase = steps.reshape(*steps.shape[:3], -1, subdivision).transpose(2, 0, 1, 4, 3)
     return StrainVolume(
@@ -203,20 +203,28 @@ def _interpolated(
     return to_y @ np.tensordot(to_z, volume.astype(np.float32), 1) @ to_x.T
 
 
-def _add_faults(
+def tabulate_faults(faults: Sequence[StackingFault]) -> np.ndarray:
+    """Return the three corners and the displacement (n, 4, 3) of each triangle of some faults."""
+    corners, _ = fault_triangles(faults, np.zeros(3))
+    displacements = np.transpose([fault_triangles(faults, axis)[1] for axis in np.eye(3)])
+    return np.concatenate([corners, displacements[:, None]], axis=1)
+
+
+def add_faults(
     steps: np.ndarray,
-    faults: Sequence[StackingFault],
+    triangles: np.ndarray,
     basis: np.ndarray,
     x: np.ndarray,
     y: np.ndarray,
     z: np.ndarray,
 ) -> None:
-    if not faults:
+    """Add the jump of g.R at the `triangles` of `tabulate_faults`."""
+    if not len(triangles):
         return
     heights = np.full(len(x), z[1] - z[0], np.float32)
+    corners = triangles[:, :3] - (0, 0, z[0])
     for component, vector in enumerate(basis):
-        corners, turns = fault_triangles(faults, vector)
-        corners[..., 2] -= z[0]
+        turns = triangles[:, 3] @ vector
         for row, position in enumerate(y):
             crossed = crossings(corners, turns, x, position, (0.0, 0.0), 0.0, heights, len(steps))
             column, level = crossed[:, :2].T.astype(int)
@@ -296,7 +304,7 @@ def box_around(centre: np.ndarray, radius: float, *axes: np.ndarray) -> list[sli
     ]
 
 
-def _add_misfit(
+def add_misfit(
     steps: np.ndarray,
     inclusion: Inclusion,
     basis: np.ndarray,
@@ -320,7 +328,7 @@ def _add_misfit(
         steps[cut_z.start : cut_z.start + len(gained), component, cut_y, cut_x] += gained
 
 
-def _emptiness(
+def map_emptiness(
     inclusions: Sequence[Inclusion], x: np.ndarray, y: np.ndarray, z: np.ndarray
 ) -> np.ndarray:
     """Return the fraction (z, y, x) of the slices about the depths `z` that does not scatter."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 from numpy.polynomial.polynomial import polyvander
@@ -15,7 +15,12 @@ from hyperspy_stereo.simulation.contrast.column_field import (
     straight_segments,
 )
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
-from hyperspy_stereo.simulation.contrast.strain_volume import COARSE_CORE_NM, box_around
+from hyperspy_stereo.simulation.contrast.strain_volume import (
+    COARSE_CORE_NM,
+    add_faults,
+    box_around,
+    tabulate_faults,
+)
 from hyperspy_stereo.simulation.specimens.preparation import POINT_SPACING_NM, PreparedFoil
 
 SHAPE_TOLERANCE_NM = 0.9  # by which curved lines are straightened
@@ -27,7 +32,7 @@ TWIST_RADIUS_NM = 50.0  # around the end of a line, within which the twist of a 
 
 @dataclass(frozen=True, eq=False)
 class StrainSources:
-    """The dislocations of a foil as tables, in nm.
+    """The dislocations and faults of a foil as tables, in nm.
 
     Attributes
     ----------
@@ -37,30 +42,39 @@ class StrainSources:
         Position of each line's end on a relaxed face, and its Burgers vector for a downward sense.
     poisson_ratio : float
         Poisson's ratio of the isotropic crystal.
+    faults : (k, 4, 3) ndarray
+        Corners and displacement of each triangle of the stacking faults.
     """
 
     segments: np.ndarray
     outcrops: np.ndarray
     poisson_ratio: float
+    faults: np.ndarray = field(default_factory=lambda: np.zeros((0, 4, 3)))
 
     @classmethod
     def of_foil(cls, foil: PreparedFoil) -> StrainSources:
-        """Collect the lines of a foil; stacking faults and inclusions are left out."""
+        """Collect the lines and the stacking faults of a foil."""
         outcrops = []
         for line in foil.specimen.dislocations if foil.is_relaxed else ():
             points = evenly(line.points, POINT_SPACING_NM)
             for crossing in np.flatnonzero(np.diff(foil.contains(points))):
                 sense = np.sign(points[crossing + 1, 2] - points[crossing, 2])
                 outcrops.append([points[crossing], sense * line.burgers])
-        segments = straight_segments(foil.sources_of_strain()[0], SHAPE_TOLERANCE_NM)
-        return cls(segments, np.reshape(outcrops, (-1, 2, 3)), foil.specimen.poisson_ratio)
+        lines, faults = foil.sources_of_strain()
+        return cls(
+            segments=straight_segments(lines, SHAPE_TOLERANCE_NM),
+            outcrops=np.reshape(outcrops, (-1, 2, 3)),
+            poisson_ratio=foil.specimen.poisson_ratio,
+            faults=tabulate_faults(faults),
+        )
 
     def remount(self, to_first: np.ndarray) -> StrainSources:
         """Return the sources in the frame from which the rigid map `to_first` (3, 4) leads here."""
         rotation, origin = to_first[:, :3], to_first[:, 3]
         segments = (self.segments - np.outer([1, 1, 0], origin)) @ rotation
         outcrops = (self.outcrops - np.outer([1, 0], origin)) @ rotation
-        return StrainSources(segments, outcrops, self.poisson_ratio)
+        faults = (self.faults - np.outer([1, 1, 1, 0], origin)) @ rotation
+        return StrainSources(segments, outcrops, self.poisson_ratio, faults)
 
     def sum_steps(
         self, basis: np.ndarray, x: np.ndarray, y: np.ndarray, z: np.ndarray
@@ -82,6 +96,11 @@ class StrainSources:
         outcrop_distance = np.linalg.norm(self.outcrops[:, 0, :2] - centre, axis=1)
         for position, burgers in self.outcrops[outcrop_distance < radius + TWIST_RADIUS_NM]:
             _add_twist(steps[:, 0], position, burgers[2] * basis[0], x, y, z)
+
+        corners = self.faults[:, :3]
+        is_before = corners.max(axis=1) < (x[0], y[0], z[0])
+        is_beyond = corners.min(axis=1) > (x[-1], y[-1], z[-1])
+        add_faults(steps, self.faults[~(is_before | is_beyond).any(axis=1)], basis, x, y, z)
         return steps
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from itertools import product
+from collections.abc import Sequence
+from itertools import compress, product
 
 import numpy as np
 from scipy import ndimage
@@ -11,10 +12,19 @@ from scipy.interpolate import RectBivariateSpline
 from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
 from hyperspy_stereo.simulation.contrast.ray_propagation import beam_intensities
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
-from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume, add_grains
+from hyperspy_stereo.simulation.contrast.strain_volume import (
+    INCLUSION_RANGE_RADII,
+    Rays,
+    StrainVolume,
+    add_grains,
+    add_misfit,
+    map_emptiness,
+)
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.reflections import Reflections, excited_reflections
+from hyperspy_stereo.simulation.specimen import Boundary
+from hyperspy_stereo.simulation.specimens.preparation import Inclusion
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil
 
 STEM_SLICE_NM = 4.0
@@ -29,6 +39,7 @@ DETECTOR_EDGE = 0.3  # width of the edge of a detector, in the same unit
 ANNULUS_DIFFUSE_FRACTION = 0.3  # of the absorbed electrons, which reach the annular detector
 APERTURE_DIFFUSE_FRACTION = 0.015  # of those that pass an aperture, or reach the round detector
 N_FACE_NODES = 17  # along each side of the field, between which the faces are interpolated
+N_NODES_WITH_RIM = 97  # the faces have kinks there
 GOLDEN_RATIO = 0.6180339887
 
 
@@ -39,15 +50,16 @@ def simulate_micrograph(
     mode: str,
     shape: tuple[int, int],
     subdivision: int = 1,
+    relief: np.ndarray | None = None,
 ) -> np.ndarray:
     """Return the image of the bare crystal, as a fraction of the incident intensity.
 
     Parameters
     ----------
     foil : RemountedFoil
-        The foil at the tilt of this image.
+        The foil at the tilt of this image. Beyond its `boundary` there is vacuum.
     sources : StrainSources
-        The dislocations of ``foil.first``.
+        The dislocations and faults of ``foil.first``.
     microscope : Microscope
         Voltage and pixel size; in STEM also the probe's angle and focus.
     mode : str
@@ -56,6 +68,8 @@ def simulate_micrograph(
         Rows and columns of the image.
     subdivision : int
         Number of columns along each side of a pixel. The incidences take turns among them.
+    relief : (2, rows, columns) ndarray, optional
+        What grooves and ridges add to the depth of each face, nm.
     """
     pixel_size = microscope.pixel_size
     height = STEM_SLICE_NM if is_scanned(mode) else TEM_SLICE_NM
@@ -70,6 +84,7 @@ def simulate_micrograph(
     ranking = _rank_beams(foil, reflections, incidence, height)
     beams = ranking[:, : STEM_BEAMS if is_scanned(mode) else TEM_BEAMS]
     half_slices = reflections.slice_matrices(incidence, ranking, beams.shape[1], height / 2)
+    empty_half_slices = reflections.vacuum_matrices(incidence, beams, height / 2)
     diffuse = ANNULUS_DIFFUSE_FRACTION if mode == "ADF-STEM" else APERTURE_DIFFUSE_FRACTION
     directions = incidence[:, None] + reflections.wavelength * reflections.vectors[beams, :2]
     response = weights[:, None] * (_collect_beams(mode, directions / cone) - diffuse)
@@ -77,15 +92,21 @@ def simulate_micrograph(
     sources = sources.remount(foil.to_first)
     image = np.empty([side + -side % TILE for side in shape])
     faces = _interpolate_faces(foil, image.shape, pixel_size)
+    if relief is not None:
+        is_foil = faces[1] > faces[0]
+        faces += is_foil * np.pad(relief, ((0, 0), (0, -shape[0] % TILE), (0, -shape[1] % TILE)))
     components = reflections.components[beams]
+    spheres = np.reshape([[*each.centre[:2], each.radius] for each in foil.inclusions], (-1, 3))
     for row, column in product(range(0, shape[0], TILE), range(0, shape[1], TILE)):
         tile = slice(row, row + TILE), slice(column, column + TILE)
         offsets = (np.arange(TILE * subdivision) + 0.5) / subdivision - 0.5
         x = pixel_size * (column + offsets)
         y = pixel_size * (row + offsets)
         tile_faces = faces[:, tile[0], tile[1]]
-        volume = _strain_tile(foil, sources, reflections.basis, x, y, tile_faces, height)
-        intensities = beam_intensities(volume, rays, components, half_slices, half_slices)
+        gaps = np.abs(spheres[:, :2] - (x.mean(), y.mean())).max(axis=1) - np.ptp(x) / 2
+        nearby = list(compress(foil.inclusions, gaps < INCLUSION_RANGE_RADII * spheres[:, 2]))
+        volume = _strain_tile(foil, sources, nearby, reflections.basis, x, y, tile_faces, height)
+        intensities = beam_intensities(volume, rays, components, half_slices, empty_half_slices)
         image[tile] = diffuse + np.tensordot(response, intensities, 2)
 
     # Vertical columns lack the blur of the cone, which is half its radius away from the focus.
@@ -129,15 +150,17 @@ def _interpolate_faces(
     foil: RemountedFoil, shape: tuple[int, ...], pixel_size: float
 ) -> np.ndarray:
     """Return z (2, rows, columns) of both faces, nm."""
-    rows, columns = (np.linspace(0, side, N_FACE_NODES) for side in shape)
+    n_nodes, degree = (N_FACE_NODES, 3) if foil.rim is None else (N_NODES_WITH_RIM, 1)
+    rows, columns = (np.linspace(0, side, n_nodes) for side in shape)
     faces = foil.faces_at(*np.meshgrid(pixel_size * columns, pixel_size * rows))
-    splines = [RectBivariateSpline(rows, columns, face) for face in faces]
+    splines = [RectBivariateSpline(rows, columns, face, kx=degree, ky=degree) for face in faces]
     return np.array([spline(np.arange(shape[0]), np.arange(shape[1])) for spline in splines])
 
 
 def _strain_tile(
     foil: RemountedFoil,
     sources: StrainSources,
+    inclusions: Sequence[Inclusion],
     basis: np.ndarray,
     x: np.ndarray,
     y: np.ndarray,
@@ -151,13 +174,20 @@ def _strain_tile(
     steps += (height * foil.bending_at(x, y[:, None])).astype(np.float32)
     if foil.specimen.boundaries:
         add_grains(steps[:, 0], foil, x, y, depths)
+    for inclusion in inclusions:
+        add_misfit(steps, inclusion, basis, x, y, z)
+    if cavities := [inclusion for inclusion in inclusions if inclusion.emptiness]:
+        steps = np.concatenate([steps, map_emptiness(cavities, x, y, z[1:])[:, None]], axis=1)
+    boundary = foil.boundary and Boundary(
+        foil.boundary.point - (x[0], y[0], 0), foil.boundary.normal
+    )
     subdivision = len(x) // TILE
     by_phase = steps.reshape(*steps.shape[:3], TILE, subdivision).transpose(2, 0, 1, 4, 3)
     return StrainVolume(
         steps=np.ascontiguousarray(by_phase),
         lateral=np.zeros((TILE + 1, len(depths), 2, TILE + 1), np.float32),
         faces=faces,
-        boundary=None,
+        boundary=boundary,
         depths=depths,
         deviations=np.zeros((1, 2)),
         pixel_size=subdivision * (x[1] - x[0]),

@@ -41,6 +41,7 @@ WALL_SPACINGS_NM = 11.0, 45.0
 MIN_WALL_SPACING_NM = 7.0  # in the image
 MAX_WALL_TRIALS = 50
 # The mean diameter of each population lies in the first range, and all diameters in the second.
+Diameters = tuple[tuple[float, float], tuple[float, float]]
 LOOP_DIAMETERS_NM = (5.0, 18.0), (3.0, 40.0)
 PRECIPITATE_DIAMETERS_NM = (5.0, 18.0), (3.0, 30.0)
 CAVITY_DIAMETERS_NM = (6.0, 22.0), (3.0, 45.0)
@@ -148,7 +149,10 @@ def with_second_grain(
 
 
 def with_faults(
-    rng: np.random.Generator, foil: PreparedFoil, orientation: FoilOrientation
+    rng: np.random.Generator,
+    foil: PreparedFoil,
+    orientation: FoilOrientation,
+    width_limits: tuple[float, float] = FAULT_WIDTHS_NM,
 ) -> PreparedFoil:
     """Return a face-centred foil with one to four wide faults between Shockley partials."""
     systems = tuple(
@@ -164,7 +168,7 @@ def with_faults(
         bow = rng.normal(0, 12) * np.sin(along / rng.uniform(80, 200) + rng.uniform(0, 2 * np.pi))
         path = np.outer(along, (sideways, forwards)) + np.outer(bow, (forwards, -sideways))
         swelling = 0.25 * np.sin(along / rng.uniform(80, 200) + rng.uniform(0, 2 * np.pi))
-        widths = rng.uniform(*FAULT_WIDTHS_NM) * (1 + swelling) / 1.25
+        widths = rng.uniform(*width_limits) * (1 + swelling) / 1.25
         line = Dislocation(frame.points(path), glide.burgers, extend=False)
         partials, fault = split_into_partials(line, widths)
         foil = _with_lines(foil, partials, "partial", [fault])
@@ -196,7 +200,10 @@ def with_wall(
 
 
 def with_loops(
-    rng: np.random.Generator, foil: PreparedFoil, orientation: FoilOrientation
+    rng: np.random.Generator,
+    foil: PreparedFoil,
+    orientation: FoilOrientation,
+    diameters: Diameters = LOOP_DIAMETERS_NM,
 ) -> PreparedFoil:
     """Return a foil with small prismatic loops, perfect and faulted, as irradiation leaves them."""
     partial_kinds = {family.kind for family in orientation.crystal.burgers if family.partial}
@@ -204,7 +211,7 @@ def with_loops(
     angles = np.linspace(0, 2 * np.pi, LOOP_CORNERS + 1)
     circle = np.column_stack([np.cos(angles), np.sin(angles)])
     loops, faults = [], []
-    for centre, radius in zip(*_population(rng, foil, *LOOP_DIAMETERS_NM), strict=True):
+    for centre, radius in zip(*_population(rng, foil, *diameters), strict=True):
         system = systems[rng.integers(len(systems))]
         points = plane_frame(system.normal, centre).points(radius * circle)
         points[-1] = points[0]
@@ -215,18 +222,22 @@ def with_loops(
     return _with_lines(foil, loops, "loop", faults)
 
 
-def with_precipitates(rng: np.random.Generator, foil: PreparedFoil) -> PreparedFoil:
+def with_precipitates(
+    rng: np.random.Generator, foil: PreparedFoil, diameters: Diameters = PRECIPITATE_DIAMETERS_NM
+) -> PreparedFoil:
     """Return a foil with coherent spheres of one misfit; some alloys' scatter less than it."""
     misfit = log_uniform(rng, *MISFITS) * rng.choice([-1, 1])
     emptiness = rng.uniform(0, 0.3) * (rng.random() < 0.3)
-    spheres = zip(*_population(rng, foil, *PRECIPITATE_DIAMETERS_NM), strict=True)
+    spheres = zip(*_population(rng, foil, *diameters), strict=True)
     added = (Inclusion(centre, radius, misfit, emptiness) for centre, radius in spheres)
     return replace(foil, inclusions=(*foil.inclusions, *added))
 
 
-def with_cavities(rng: np.random.Generator, foil: PreparedFoil) -> PreparedFoil:
+def with_cavities(
+    rng: np.random.Generator, foil: PreparedFoil, diameters: Diameters = CAVITY_DIAMETERS_NM
+) -> PreparedFoil:
     """Return a foil with empty spheres."""
-    spheres = zip(*_population(rng, foil, *CAVITY_DIAMETERS_NM), strict=True)
+    spheres = zip(*_population(rng, foil, *diameters), strict=True)
     added = (Inclusion(centre, radius, emptiness=1.0) for centre, radius in spheres)
     return replace(foil, inclusions=(*foil.inclusions, *added))
 

@@ -9,6 +9,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
+from hyperspy_stereo.simulation.specimen import Boundary
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.tilting import tilted_specimen
 
@@ -93,5 +94,8 @@ def remount_foil(
     inclusions = tuple(
         replace(each, centre=rotation @ (each.centre - back)) for each in foil.inclusions
     )
-    moved = replace(foil, specimen=tilted, slope=slope, inclusions=inclusions)
+    boundary = foil.boundary and Boundary(
+        rotation @ (foil.boundary.point - back), rotation @ foil.boundary.normal
+    )
+    moved = replace(foil, specimen=tilted, slope=slope, inclusions=inclusions, boundary=boundary)
     return RemountedFoil(**vars(moved), first=foil, to_first=to_first)

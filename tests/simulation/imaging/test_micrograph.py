@@ -14,7 +14,10 @@ from hyperspy_stereo.simulation.contrast.column_field import displacement_steps
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.bright_field import simulate_bright_field
 from hyperspy_stereo.simulation.imaging.micrograph import simulate_micrograph
+from hyperspy_stereo.simulation.specimen import Boundary
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil
+from hyperspy_stereo.simulation.specimens.ion_milling import Curtains
+from hyperspy_stereo.simulation.specimens.microstructure import with_features
 from hyperspy_stereo.simulation.specimens.remounting import remount_foil
 from hyperspy_stereo.simulation.specimens.slip_field import fill_with_slip
 
@@ -52,6 +55,39 @@ def test_tiles_agree_with_inclined_rays_unless_the_vectors_are_reversed():
         correlations.append(np.corrcoef(image.ravel(), reference.ravel())[0, 1])
     assert correlations[0] > 0.9
     assert correlations[1] < 0.7
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("feature", ["faults", "precipitates", "cavities"])
+def test_tiles_agree_with_inclined_rays_on_faults_and_inclusions(feature):
+    rng = np.random.default_rng(1)
+    empty = deformed_foil(rng, LEVEL, (150, 150), 120, 200, 0, 0, 0)
+    empty = replace(empty, specimen=replace(empty.specimen, spots=()))
+    foil = with_features(rng, empty, LEVEL, [feature])
+    orientation = FoilOrientation("Ni", (0, 3, 5), (2, 0, 0))
+    microscope = Microscope(convergence_angle=8, pixel_size=3.0, focus_depth=60)
+    tiled, reference = [], []
+    for each in (foil, empty):
+        tilted = remount_foil(each, orientation, 0.02, np.ones(2))
+        sources = StrainSources.of_foil(each)
+        tiled.append(simulate_micrograph(tilted, sources, microscope, "BF-STEM", (40, 48)))
+        reference.append(simulate_bright_field(tilted, microscope, 8, (40, 48)))
+    changes = [np.subtract(*images).ravel() for images in (tiled, reference)]
+    assert np.corrcoef(changes)[0, 1] > 0.8
+
+
+@pytest.mark.slow
+def test_curtains_stripe_a_foil_and_beyond_its_boundary_is_vacuum():
+    rng = np.random.default_rng(0)
+    foil = deformed_foil(rng, LEVEL, (190, 190), 120, 200, 0, 0, 0)
+    foil = replace(foil, boundary=Boundary([130, 0, 60], [1, 0, 0]))
+    tilted = remount_foil(foil, LEVEL, 0.02, np.zeros(2))
+    relief = replace(Curtains.draw(rng), angle=0.0).map_relief(tilted, (64, 64), 3.0)
+    settings = StrainSources.of_foil(foil), Microscope(pixel_size=3.0), "BF-TEM", (64, 64)
+    plain, milled = (simulate_micrograph(tilted, *settings, 1, each) for each in (None, relief))
+    assert plain[:, 48:] == pytest.approx(1, abs=0.01) and plain[:, :40].max() < 0.9
+    down, right = np.gradient((milled - plain)[:, :40])
+    assert down.std() > 3 * right.std()
 
 
 @pytest.mark.slow
