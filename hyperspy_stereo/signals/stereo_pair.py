@@ -365,7 +365,8 @@ class StereoPair(ViewStack):
         **settings
             "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
             ``augment=True`` makes more passes, slower and a little better; ``second_look=True``
-            traces pile-ups and removes slip traces; ``scales``, ``device``.
+            traces pile-ups, and removes slip traces, fringes, curtains and particles; ``scales``,
+            ``device``.
             "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
 

@@ -6,7 +6,6 @@ import os
 import warnings
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +13,7 @@ import numpy as np
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.image.bad_pixels import LIMIT, despike, out_of_range
+from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.ground import levelled
 from hyperspy_stereo.image.ridge_detector import RIM, SMALLEST, STRICT, check_image, live_image
@@ -26,7 +25,9 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     check_calibration,
     weights_name,
 )
+from hyperspy_stereo.lines.detection.doubting import find_doubted
 from hyperspy_stereo.lines.detection.line_width import line_width
+from hyperspy_stereo.lines.detection.network import Network, normalised
 from hyperspy_stereo.lines.detection.second_look import (
     ENLARGEMENT,
     SECOND_WEIGHTS,
@@ -41,66 +42,9 @@ from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
-    from hyperspy_stereo.neural.unet import ResidualUNet
 
 Maps = tuple[np.ndarray, np.ndarray]
 Window = tuple[slice, slice]
-
-
-def normalised(image: np.ndarray) -> np.ndarray:
-    """The two input channels of the detector, free of the view's brightness and contrast.
-
-    The first channel shows a line against its local background, which thickness and bend contours
-    change; the second keeps what is dark or bright in the whole view, such as an empty or shadowed
-    area. Training and detection share this function.
-
-    Parameters
-    ----------
-    image : (H, W) array of float
-        One view, finite; any scale and offset.
-
-    Returns
-    -------
-    (2, H, W) float32
-        Channel 0: (image - mean) / standard deviation over 31 x 31 px, the deviation at least a
-        quarter of the whole view's. Channel 1: (image - median) / (95th - 5th percentile). Both
-        clipped to -5 ... 5, the second before the first is made of it, so that a hot pixel is no
-        more than bright; zeros where the image is constant.
-
-    Raises
-    ------
-    ValueError
-        If the image is not 2D.
-
-    Examples
-    --------
-    >>> image = np.random.default_rng(0).normal(100, 5, (64, 64))
-    >>> channels = normalised(image)
-    >>> channels.shape, bool(np.allclose(channels, normalised(3 * image + 7), atol=1e-3))
-    ((2, 64, 64), True)
-    """
-    image = np.asarray(image)
-    if image.ndim != 2:
-        raise ValueError(
-            f"The image has shape {image.shape}; one view (rows, columns) is needed. "
-            "Normalise each view of a stack by itself."
-        )
-    step = max(1, min(image.shape) // 128)
-    sample = image[::step, ::step]
-    least, low, middle, high, most = np.percentile(sample, (0.1, 5, 50, 95, 99.9))
-    # Lines of a drawing lie outside the 5th to 95th percentile and still count; hot pixels do not.
-    scale = max(high - low, (most - least) / LIMIT) or np.ptp(image) / LIMIT
-    result = np.zeros((2, *image.shape), np.float32)
-    if not scale > 1e-7 * abs(middle):
-        return result
-    # Centred before squares are taken: float32 would lose a faint contrast on a large offset.
-    result[1] = np.clip((image - middle) / scale, -LIMIT, LIMIT)
-    mean = ndi.uniform_filter(result[1], 31, mode="reflect")
-    square = ndi.uniform_filter(result[1] ** 2, 31, mode="reflect")
-    floor = 0.25 * float(result[1].std(dtype=np.float64))
-    deviation = np.sqrt(np.maximum(square - mean * mean, floor**2))
-    result[0] = np.clip((result[1] - mean) / deviation, -LIMIT, LIMIT)
-    return result
 
 
 def with_missed(maps: Maps, last: Maps, coarser: Callable[[int], Maps], live: np.ndarray) -> Maps:
@@ -176,8 +120,6 @@ LARGEST_SCALE = 2.0  # that is tried without being asked for
 # Lines of these widths, px, are seen well as they are; others are brought to the best one.
 SEEN_WELL, BEST_WIDTH = (2.5, 7.0), 5.0
 LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN = np.s_[:, ::-1], np.s_[::-1], np.s_[::-1, ::-1]
-APPEARANCE_TILE_PX = 512
-MIN_ACTIVATION = 0.01  # added before the logarithm, so that silent channels do not count
 MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
 
 
@@ -227,8 +169,8 @@ def unet_probability(
         lines. Only with ``scales="auto"``. Takes up to half of the time where there are many.
     second_look : bool, default False
         Let a second network, trained on strained foils, see the view enlarged. It traces fine
-        arrays such as pile-ups, and removes lines that are slip traces or fringes. Only with
-        ``scales="auto"``. A ``Micrograph`` turns it on by default.
+        arrays such as pile-ups, and a third moves slip traces, fringes, curtains and particles
+        to the boundaries. Only with ``scales="auto"``. A ``Micrograph`` turns it on by default.
 
     Returns
     -------
@@ -364,8 +306,12 @@ def detect_with_scale(
             line, boundary = with_bundles(line, boundary, closer)
     line, boundary = calibrated(line, tables[0]), calibrated(boundary, tables[1])
     if second_look and factors is None:
-        enlarged = resized(with_smooth_fill(image, dead), shape_at(factor * ENLARGEMENT))
+        filled = with_smooth_fill(image, dead)
+        enlarged = resized(filled, shape_at(factor * ENLARGEMENT))
         line, boundary = merge_looks((line, boundary), look_again(enlarged, SECOND_WEIGHTS, device))
+        is_doubted = find_doubted(resized(filled, shape_at(factor)), line, device)
+        boundary = np.where(is_doubted, np.maximum(line, boundary), boundary)
+        line = np.where(is_doubted, 0, line)
     if network.adapted is not None:
         line, boundary = _with_adapted(image, (line, boundary), factor, network, info)
     line = np.where(live, line, 0).astype(np.float32)
@@ -458,47 +404,6 @@ def detector_info(
     _, info = _detector(path, None)
     _calibrations(info)
     return path, dict(info)
-
-
-class Network:
-    """A network with its weights on a device: channels (2, h, w) -> probabilities (2, h, w)."""
-
-    def __init__(self, module: ResidualUNet, device: str) -> None:
-        import torch
-
-        # Not bfloat16: its rounding can tip the choice of scale, and with it which lines are found.
-        module = module.eval().to(device, torch.float32)
-        # torch declares no call with memory_format alone
-        self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
-        self._device = device
-        self.multiple = module.multiple
-        self.adapted: Network | None = None  # its copy that learned a user's labels
-
-    def appearance(self, channels: np.ndarray) -> np.ndarray:
-        """Return the logarithm of the mean activation of each channel of the encoder."""
-        import torch
-
-        height, width = channels.shape[1:]
-        rows = np.array_split(np.arange(height), -(-height // APPEARANCE_TILE_PX))
-        columns = np.array_split(np.arange(width), -(-width // APPEARANCE_TILE_PX))
-        means = []
-        with torch.inference_mode():
-            for y, x in product(rows, columns):
-                # The stem needs even sides.
-                tile = channels[:, y[len(y) % 2] : y[-1] + 1, x[len(x) % 2] : x[-1] + 1]
-                given = torch.from_numpy(tile.copy())[None].to(self._device)
-                levels = self._module.encoder(self._module.stem(given))
-                means.append(torch.cat([level[0].mean((1, 2)) for level in levels]).cpu().numpy())
-        return np.log(np.mean(means, axis=0, dtype=float) + MIN_ACTIVATION)
-
-    def __call__(self, channels: np.ndarray) -> np.ndarray:
-        import torch
-
-        with torch.inference_mode():
-            given = torch.from_numpy(channels)[None].to(
-                self._device, torch.float32, memory_format=torch.channels_last
-            )
-            return torch.sigmoid(self._module(given)[0]).cpu().numpy()
 
 
 def _detector(

@@ -1,0 +1,1 @@
+"""Specimens as people study them: milled, faulted, irradiated, aged, deformed, or films."""
