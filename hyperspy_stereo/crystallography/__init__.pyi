@@ -8,6 +8,7 @@ from .lines import crystal_lines as crystal_lines
 from .metallurgy.slip import slip_table as slip_table
 from .metallurgy.tables import dislocation_table as dislocation_table
 from .metallurgy.tables import junction_table as junction_table
+from .structure.faults import tabulate_faults as tabulate_faults
 from .structure.graph import network_graph as network_graph
 from .structure.planes import plane_table as plane_table
 from .structure.shapes import line_table as line_table

@@ -51,7 +51,7 @@ def network_density(
 def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, float]:
     """See `DislocationNetwork.density_of_all_lines`."""
     visible = visible_fraction_of(network)
-    if visible is None or not is_of_scans(network):
+    if visible is None or not is_of_scans(network) or series_entry(network, "why_no_interval"):
         return np.nan, np.nan, np.nan
     record = series_record(network)
     if "length_error" not in record:

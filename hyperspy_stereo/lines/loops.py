@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import numpy as np
+import pandas as pd
+from scipy.spatial.distance import pdist
 
 from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
-from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.answers import (
+    UNDECIDED,
+    Answer,
+    label_vectors,
+    list_answers,
+    list_classes,
+)
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines
+from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import format_length, format_with_error
 
@@ -26,6 +38,10 @@ MAX_DIAMETER_PX = 11.0
 # `python -m benchmarks loops development`.
 DIAMETER_ERROR = 0.34
 MEAN_DIAMETER_ERROR = 0.21
+# The same for the rings of tilted images: `python -m benchmarks specimens accuracy --development`.
+RING_DIAMETER_ERROR = 0.18
+MEAN_RING_DIAMETER_ERROR = 0.08
+PLANE_ERROR_DEG = 7.0  # of a ring whose plane is given
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -39,8 +55,9 @@ class SmallLoops:
     lines : (n,) int ndarray
         Index of each loop among the lines.
     diameters, diameter_errors : (n,) ndarray
-        Diameter of the circle that is as long as each loop, and its error as measured on simulated
-        scans with the default weights. The errors are NaN for lines that are not from a scan.
+        Diameter of the circle that is as long as each loop, or its longest extent if it has no
+        depth. Its error was measured on simulations, and is NaN for lines that are neither from a
+        scan nor fitted to tilted images.
     mean_diameter : (float, float)
         Its error covers the few loops of a field, and the error that their diameters share.
     number_density : (float, float)
@@ -52,6 +69,12 @@ class SmallLoops:
         Diameter below which a closed line was counted as a small loop.
     units : str
         Unit of all diameters.
+    table : pandas.DataFrame
+        For each loop its `line`, the `x`, `y` and `z` of its centre, and its `diameter`. A series
+        adds the `plane` where the images give it, and the `burgers` vector or its `class`.
+    classes : pandas.DataFrame
+        For each `class` its number of `loops`, their `mean_diameter`, and their `number_density`
+        with its `number_density_error`. The last row has the "undecided" loops.
     """
 
     lines: np.ndarray
@@ -62,6 +85,8 @@ class SmallLoops:
     density_without: tuple[float, float]
     max_diameter: float
     units: str
+    table: pd.DataFrame = field(default_factory=pd.DataFrame)
+    classes: pd.DataFrame = field(default_factory=pd.DataFrame)
 
     def __len__(self) -> int:
         return len(self.lines)
@@ -75,29 +100,39 @@ def measure_diameters(network: DislocationNetwork) -> tuple[np.ndarray, np.ndarr
     """Return the diameter (L,) of each closed line and, for small loops of scans, its error."""
     diameters = np.array([loop_diameter(line) for line in network.lines], float)
     is_of_scan = is_from_light_field(network.provenance.get("Stereo", {}))
-    has_error = is_of_scan & (diameters < _default_max_diameter(network))
-    return diameters, np.where(has_error, DIAMETER_ERROR * diameters, np.nan)
+    is_depthless = find_depthless_lines(network)
+    for line in np.flatnonzero(is_depthless & np.isfinite(diameters)):
+        diameters[line] = pdist(network.points[network.line_index == line, :2]).max()
+    is_spot = is_of_scan & (diameters < _spot_diameter(network))
+    is_ring = np.isin(line_roles(network), LOOPS) & ~is_depthless
+    errors = np.select([is_spot, is_ring], [DIAMETER_ERROR, RING_DIAMETER_ERROR], np.nan)
+    return diameters, errors * diameters
 
 
 def measure_small_loops(network: DislocationNetwork, max_diameter: float | None) -> SmallLoops:
     """See `DislocationNetwork.small_loops`."""
     if max_diameter is None:
-        max_diameter = _default_max_diameter(network)
+        has_fitted_loops = np.isin(line_roles(network), LOOPS).any()
+        max_diameter = np.inf if has_fitted_loops else _spot_diameter(network)
     elif as_number(max_diameter, "max_diameter", network.units) <= 0:
         raise ValueError(
             f"max_diameter is a length above 0, in {network.units}; {max_diameter!r} was given."
         )
     diameters, errors = measure_diameters(network)
     is_small = diameters < max_diameter
+    table = _tabulate_loops(network, np.flatnonzero(is_small), diameters)
+    shared_error = MEAN_RING_DIAMETER_ERROR if is_by_geometry(network) else MEAN_DIAMETER_ERROR
     return SmallLoops(
         lines=np.flatnonzero(is_small),
         diameters=diameters[is_small],
         diameter_errors=errors[is_small],
-        mean_diameter=_average_diameters(diameters[is_small], errors[is_small]),
+        mean_diameter=_average_diameters(diameters[is_small], errors[is_small], shared_error),
         number_density=_count_per_volume(network, is_small),
         density_without=network_density(network, ~is_small),
         max_diameter=float(max_diameter),
         units=network.units,
+        table=table,
+        classes=_tabulate_classes(network, table, is_small),
     )
 
 
@@ -110,8 +145,10 @@ def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:
     if error > 0:
         decimals = max(1 - int(np.floor(np.log10(error))), 0)  # two digits of the error
         diameter = f"{mean:.{decimals}f} ± {error:.{decimals}f}"
-    limit = format_length(loops.max_diameter, loops.units)
-    count = "small loops", f"{len(loops)} below {limit}, mean diameter {diameter} {loops.units}"
+    limit = ""
+    if np.isfinite(loops.max_diameter):
+        limit = f" below {format_length(loops.max_diameter, loops.units)}"
+    count = "small loops", f"{len(loops)}{limit}, mean diameter {diameter} {loops.units}"
     if np.isnan(loops.number_density[0]):
         return [count]
     base = "m" if loops.units in METRES else loops.units
@@ -125,21 +162,63 @@ def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:
     ]
 
 
-def _default_max_diameter(network: DislocationNetwork) -> float:
+def _tabulate_loops(
+    network: DislocationNetwork, lines: np.ndarray, diameters: np.ndarray
+) -> pd.DataFrame:
+    frame, labels, roles = network.crystal_frame, labels_of(network), line_roles(network)
+    answers = [Answer()] * network.n_lines
+    if network.series is not None and len(lines):
+        answers = list_answers(network)
+    curves, is_depthless = network.lines, find_depthless_lines(network)
+    rows = []
+    for line in lines:
+        points, answer = curves[line][:-1], answers[line]
+        x, y, z = network.view_geometry.upright(points.mean(axis=0))
+        plane = ""
+        if frame is not None and roles[line] == Role.LOOP:
+            normal = np.linalg.svd(points - points.mean(axis=0), full_matrices=False)[2][-1]
+            plane = frame.nearest_plane(normal, PLANE_ERROR_DEG)
+        vectors = " or ".join(label_vectors(answer, frame)) if len(answer.vectors) <= 2 else ""
+        centre = x, y, np.nan if is_depthless[line] else z
+        vector_class = answer.vector_class or UNDECIDED
+        rows.append((labels[line], *centre, diameters[line], plane, vectors, vector_class))
+    columns = ["line", "x", "y", "z", "diameter", "plane", "burgers", "class"]
+    return pd.DataFrame(rows, columns=columns)
+
+
+def _tabulate_classes(
+    network: DislocationNetwork, table: pd.DataFrame, is_small: np.ndarray
+) -> pd.DataFrame:
+    names = list_classes(network) if network.series is not None and len(table) else []
+    rows = []
+    for name in [*names, UNDECIDED]:
+        is_member = is_small.copy()
+        is_member[is_small] = table["class"] == name
+        diameters = table.diameter[table["class"] == name]
+        rows.append(
+            (name, len(diameters), diameters.mean(), *_count_per_volume(network, is_member))
+        )
+    columns = ["class", "loops", "mean_diameter", "number_density", "number_density_error"]
+    return pd.DataFrame(rows, columns=columns)
+
+
+def _spot_diameter(network: DislocationNetwork) -> float:
     of_spots = MAX_DIAMETER_PX * fitted_pixel_size(network)
     if network.units not in METRES:
         return of_spots
     return max(of_spots, MAX_DIAMETER_NM * METRES["nm"] / METRES[network.units])
 
 
-def _average_diameters(diameters: np.ndarray, errors: np.ndarray) -> tuple[float, float]:
+def _average_diameters(
+    diameters: np.ndarray, errors: np.ndarray, relative_bias: float
+) -> tuple[float, float]:
     if len(diameters) == 0:
         return np.nan, np.nan
     mean = float(diameters.mean())
     if len(diameters) == 1:
         return mean, float(errors[0])
     sampling_error = diameters.std(ddof=1) / np.sqrt(len(diameters))
-    shared_error = MEAN_DIAMETER_ERROR * mean if np.isfinite(errors).any() else np.nan
+    shared_error = relative_bias * mean if np.isfinite(errors).any() else np.nan
     return mean, float(np.hypot(sampling_error, shared_error))
 
 

@@ -577,13 +577,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Return the diameters and the number density of small loops, and the density without them.
 
         :attr:`density` includes their length, which after irradiation may exceed that of all other
-        lines.
+        lines. The result also has a `table` of the loops, and one of their `classes`.
 
         Parameters
         ----------
         max_diameter : float, optional
             Diameter below which a closed line is a small loop, in :attr:`units`. By default 25 nm,
-            or 11 px if that is more.
+            or 11 px if that is more. If loops were fitted to a series of images, all of them count.
 
         Examples
         --------
@@ -746,6 +746,18 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return tabulate_classes(self)
 
+    def fault_table(self) -> pd.DataFrame:
+        """Return a row for each stacking fault or boundary that a series of images shows.
+
+        `kind` is "fault", or "boundary" for a region that crosses the field.
+        `x`, `y` and `z` are its middle. Its `area` is that in the image if there are
+        no tilts. `plane` is given where one close-packed plane fits the images. `partials` are the
+        lines that bound a fault. :meth:`plot_scans` draws the outlines.
+        """
+        from hyperspy_stereo.crystallography import tabulate_faults
+
+        return tabulate_faults(self)
+
     def dislocation_table(self) -> pd.DataFrame:
         """Return a row for each whole dislocation, however often others cross it.
 
@@ -793,7 +805,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         `kind` is "crossing" if all lines go on with their own vectors and, in a series, without a
         kink. Else it is "Lomer", "Hirth", "glissile", "coplanar" or "<100>", or just "junction" if
-        the crystal has no name for it, or vectors or planes are unsure. `x`, `y`, `z` and `lines`
+        the crystal has no name for it, or vectors or planes are unsure. A knot of more than four
+        arms in micrographs is "unresolved". `x`, `y`, `z` and `lines`
         are those of the figures. The product is the lock, the arm along both glide planes, or the
         longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
         vectors add up, and is missing (``pandas.NA``) unless all are known with their signs.
@@ -837,7 +850,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
             `points`, `lines`, `length`, `direction`, `normal`, `plane`, `character`, `burgers` and
             `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
-            A series calls a node "crossing" if its lines keep their vectors and their directions.
+            A series calls a node "crossing" if its lines keep their vectors and their directions,
+            and "unresolved" if micrographs show a knot of more than four arms.
 
         Examples
         --------
@@ -1179,6 +1193,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         indices: Sequence[int] | None = None,
         numbers: bool | Sequence[int] = True,
         colour: str | None = None,
+        set_aside: bool = False,
     ) -> Figure:
         """Show the scans or images of a series side by side, with the same numbered lines.
 
@@ -1197,6 +1212,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         colour : str, optional
             "burgers", "vectors", "class", or one colour, as in :meth:`plot_overlay`. By default
             it is "burgers", unless sets or classes tell far more lines apart.
+        set_aside : bool
+            Whether to draw the lines that were taken for curtains, fringes or particles too.
 
         Raises
         ------
@@ -1206,7 +1223,15 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_scans
 
-        return plot_scans(self, lines, figsize, indices=indices, numbers=numbers, colour=colour)
+        return plot_scans(
+            self,
+            lines,
+            figsize,
+            indices=indices,
+            numbers=numbers,
+            colour=colour,
+            set_aside=set_aside,
+        )
 
     def plot_evidence(
         self,
@@ -1253,6 +1278,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.plotting.annotated import plot_character
 
         return plot_character(self._in_space("plot_character()"), ax)
+
+    def plot_loops(self, ax: Axes | None = None) -> Axes:
+        """Draw the histogram of the diameters of :meth:`small_loops`, stacked by their class."""
+        from hyperspy_stereo.plotting.annotated import plot_loops
+
+        return plot_loops(self.small_loops(), ax)
 
     def plot_stereogram(self, ax: Axes | None = None) -> Axes:
         """Draw the directions of whole dislocations, their vectors and the traces of glide planes.

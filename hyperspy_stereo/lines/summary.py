@@ -25,9 +25,17 @@ from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.answers import list_answers, list_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar
+from hyperspy_stereo.lines.series.findings import (
+    PLURALS,
+    Kind,
+    Role,
+    line_roles,
+    list_sheets,
+    measure_set_aside,
+)
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection
-from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes, find_open_nodes
+from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes, find_open_nodes, is_knot
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_record
@@ -155,6 +163,8 @@ def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ("length in the image", format_length(network.total_length, network.units)),
         ("lines with a Burgers vector", f"{n_vectors} as ±b, and {n_sets} with a set of vectors"),
         *_class_figures(network),
+        *_finding_figures(network),
+        *describe_loops(network.small_loops()),
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
@@ -188,6 +198,25 @@ def _depthless_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return [("without a depth", text)]
 
 
+def _finding_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return the faults and boundaries of a series, and what was set aside."""
+    n_sheets = Counter(each.kind for each in list_sheets(network))
+    n_lines = Counter(line_roles(network).tolist())
+    figures = []
+    if n_sheets[Kind.FAULT]:
+        figures.append(("faults", f"{n_sheets[Kind.FAULT]}, with {n_lines[Role.PARTIAL]} partials"))
+    if n_sheets[Kind.BOUNDARY]:
+        beyond = f"with {n_lines[Role.OTHER_GRAIN]} lines in or beyond them"
+        figures.append(("boundaries", f"{n_sheets[Kind.BOUNDARY]}, {beyond}"))
+    parts = [
+        f"{format_length(length, network.units)} of {PLURALS[kind]}"
+        for kind, length in measure_set_aside(network).items()
+    ]
+    if parts:
+        figures.append(("set aside", ", ".join(parts)))
+    return figures
+
+
 def _describe_images(network: DislocationNetwork) -> tuple[str, str]:
     modes = Counter(series_entry(network, "mode"))
     images = ", ".join(f"{count} {mode}" for mode, count in modes.items())
@@ -210,6 +239,8 @@ def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
     if not is_of_scans(network):
         return []
     estimate, low, high = network.density_of_all_lines
+    if reason := series_entry(network, "why_no_interval"):
+        return [("density of all lines", f"withheld, as {reason}")]
     if not np.isfinite(estimate):
         return [("density omits", "invisible lines (g·b = 0), often a third to a half of all")]
     text = format_interval(estimate, low, high, network.density_units)
@@ -239,12 +270,15 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         vectors += f", and {n_open} as ±b"
     nodes = [node for node in find_nodes(network) if series.junctions[node.points].any()]
     is_crossing = find_crossings(network)
+    n_knots = sum(is_knot(network, node.n_branches) for node in nodes)
+    nodes = [node for node in nodes if not is_knot(network, node.n_branches)]
     are_crossings = [is_crossing[node.points[0]] for node in nodes if node.n_branches > 2]
     figures = [
         _describe_reflections(network),
         ("lines with a Burgers vector", vectors),
         *_class_figures(network),
         *_depthless_figures(network),
+        *_finding_figures(network),
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
@@ -254,6 +288,8 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         figures.append(("junctions", f"{are_crossings.count(False)}"))
     else:
         figures.append(("junctions", "not sought without two directions of g"))
+    if n_knots:
+        figures.append(("unresolved knots", f"{n_knots}"))
     if any(are_crossings) or not is_by_geometry(network):
         figures.append(("crossings", f"{are_crossings.count(True)}"))
     if series.is_open is not None:

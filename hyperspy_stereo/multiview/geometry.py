@@ -63,6 +63,11 @@ class Geometry:
     coverage: float
 
     @property
+    def has_tilts(self) -> bool:
+        """Whether the views tell depths apart."""
+        return bool(self.cameras[:, :, 2].any())
+
+    @property
     def cameras_nm(self) -> np.ndarray:
         """The cameras (S, 2, 4) in nm, counted from the first pixel of each image as given."""
         cameras = self.cameras.copy()

@@ -2,7 +2,8 @@
 
 The other images are placed and traced anew from their notes. Of the left-out image, only its own
 camera is fitted. A flat network gets the same chance, with a camera of its own. And the
-predicted lines must be those of the result, or they would confirm another network.
+predicted lines must be those of the result, or they would confirm another network. A line of the
+result that no fold finds again may be false. Repeated exposures of one view are left out together.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from scipy.spatial import cKDTree
 from scipy.special import erf
 
 from hyperspy_stereo.lines.series.prediction import MIN_IMAGES, Prediction
-from hyperspy_stereo.multiview.cameras import beam_directions, project
+from hyperspy_stereo.multiview.cameras import beam_directions, project, stereo_angles
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.posing.bundle import START_THICKNESSES_NM, pose_bundle
@@ -36,34 +37,39 @@ MAX_DISTANCE_PX = 2.5  # median in one image
 SAME_LINE_PX = 4.0  # across the beam
 SAME_DEPTH_FRACTION = 0.12  # of the thickness
 MIN_SAME_DEPTH_PX = 8.0
+SAME_VIEW_DEG = 1.5  # between the beams of two exposures of one view
 
 
 class _Fold(NamedTuple):
     """What the lines that were found without some images say.
 
     Each of the `stretches` is the index of a left-out image, with the positions (3, n, 2) of
-    `_compare`. `is_reproduced` tells for each point of the lines whether the result has it too.
+    `_compare`. The `points` (N, 3) of the lines are in the frame of the result.
     """
 
     stretches: list[tuple[int, np.ndarray]]
-    is_reproduced: np.ndarray
+    points: np.ndarray
 
 
 @one_blas_thread()
 def check_by_prediction(
-    geometry: Geometry, is_mirrored: bool = False, has_known_poses: bool = False
+    geometry: Geometry,
+    is_mirrored: bool = False,
+    has_known_poses: bool = False,
+    kept: Geometry | None = None,
 ) -> Prediction:
     """Leave out the images in turn; positions are in working pixels of each image as given.
 
-    Poses that are known from elsewhere than the lines, such as the faces' texture, are kept.
+    Poses that are known from elsewhere than the lines, such as the faces' texture, are kept. If
+    some traced lines are no dislocations, `kept` has only the others.
     """
+    kept = kept or geometry
     predict = partial(_predict, geometry, has_known_poses)
     folds = in_threads(predict, _choose_folds(geometry, has_known_poses))
     stretches = [stretch for fold in folds for stretch in fold.stretches]
     sizes = np.array([positions.shape[1] for _, positions in stretches], int)
     predicted, seen, flat = np.hstack([np.zeros((3, 0, 2)), *(each for _, each in stretches)])
-    n_reproduced = sum(fold.is_reproduced.sum() for fold in folds)
-    n_points = sum(len(fold.is_reproduced) for fold in folds)
+    found_again = np.vstack([np.zeros((0, 3)), *(fold.points for fold in folds)])
     return Prediction(
         image=np.repeat(np.array([image for image, _ in stretches], int), sizes),
         line=np.repeat(np.arange(len(sizes)), sizes),
@@ -73,27 +79,40 @@ def check_by_prediction(
         steps=np.full(len(geometry.views), geometry.pixel_size),
         is_mirrored=is_mirrored,
         tolerance=MAX_DISTANCE_PX * geometry.pixel_size,
-        reproduced=float(n_reproduced / max(n_points, 1)),
-        at_depth=_expect_at_depth(geometry) if geometry.lines else 0.0,
+        reproduced=_measure_reproduced(geometry, found_again),
+        confirmed=_measure_confirmed(kept, found_again),
+        n_views=len(np.unique(_number_views(geometry))),
+        at_depth=_expect_at_depth(kept) if kept.lines else 0.0,
         axis_error=0.0 if has_known_poses else measure_axis_error(geometry),
     )
 
 
+def _number_views(geometry: Geometry) -> np.ndarray:
+    """Return for each image the index of the first one that has its view."""
+    is_same = np.degrees(stereo_angles(geometry.rotations)) < SAME_VIEW_DEG
+    firsts = np.arange(len(is_same))
+    for index in range(len(firsts)):
+        firsts[index] = np.argmax(is_same[index] & (firsts == np.arange(len(firsts))))
+    return firsts
+
+
 def _choose_folds(geometry: Geometry, has_known_poses: bool) -> list[np.ndarray]:
-    """Return sets of images to leave out together; they part the images of each reflection."""
+    """Return sets of images to leave out together; they part the views of each reflection."""
+    firsts = _number_views(geometry)
     order = np.argsort(geometry.groups, kind="stable")
-    if len(order) < MIN_IMAGES or not geometry.lines:
+    distinct = order[firsts[order] == order]
+    if len(distinct) < MIN_IMAGES or not geometry.lines:
         return []
-    is_one_by_one = len(order) <= (MAX_SINGLE_FOLDS if has_known_poses else N_FOLDS + 1)
-    n_folds = len(order) if is_one_by_one else N_FOLDS
-    return [order[fold::n_folds] for fold in range(n_folds)]
+    is_one_by_one = len(distinct) <= (MAX_SINGLE_FOLDS if has_known_poses else N_FOLDS + 1)
+    n_folds = len(distinct) if is_one_by_one else N_FOLDS
+    return [order[np.isin(firsts[order], distinct[fold::n_folds])] for fold in range(n_folds)]
 
 
 def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) -> _Fold:
     views, rotations, groups = geometry.views, geometry.rotations, geometry.groups
     others = np.setdiff1d(np.arange(len(views)), left_out)
     if not has_parallax(rotations[others]):
-        return _Fold([], np.zeros(0, bool))
+        return _Fold([], np.zeros((0, 3)))
     core = others[choose_core(rotations[others], groups[others])]
     core_views = [views[index] for index in core]
     if has_known_poses:
@@ -103,7 +122,7 @@ def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) ->
         bundle = pose_bundle(core_views, rotations[core], groups[core], thicknesses)
     certain = keep_certain(bundle.lines, core_views, bundle.cameras, groups[core], bundle.faces)
     if not certain:
-        return _Fold([], np.zeros(0, bool))
+        return _Fold([], np.zeros((0, 3)))
 
     lines = Polylines(certain)
     beam = beam_directions(bundle.cameras).mean(axis=0)
@@ -119,23 +138,37 @@ def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) ->
             flat_camera = fit_camera(view, flattened, camera, rotation, SEARCH_TOLERANCE_PX)
         compared = _compare(view, lines, camera, flattened, flat_camera)
         stretches += [(index, positions + view.corner) for positions in compared]
-    return _Fold(stretches, _find_reproduced(geometry, core, project(bundle.cameras, lines.points)))
+    return _Fold(
+        stretches, _triangulate(geometry.cameras[core], project(bundle.cameras, lines.points))
+    )
 
 
-def _find_reproduced(geometry: Geometry, core: np.ndarray, positions: np.ndarray) -> np.ndarray:
-    """Return which points are on the geometry's lines, by their positions (S, n, 2) in some views.
+def _triangulate(cameras: np.ndarray, positions: np.ndarray) -> np.ndarray:
+    """Return the points (n, 3) that some cameras show at positions (S, n, 2)."""
+    rows = cameras.reshape(-1, 4)
+    shifted = positions.swapaxes(1, 2).reshape(len(rows), -1) - rows[:, 3:]
+    return np.linalg.lstsq(rows[:, :3], shifted, rcond=None)[0].T
 
-    Points beside the wanted region do not count.
-    """
-    cameras = geometry.cameras[core].reshape(-1, 4)
-    shifted = positions.swapaxes(1, 2).reshape(len(cameras), -1) - cameras[:, 3:]
-    points = np.linalg.lstsq(cameras[:, :3], shifted, rcond=None)[0].T
+
+def _measure_reproduced(geometry: Geometry, points: np.ndarray) -> float:
+    """Return the fraction of some points that is on a geometry's lines, within its region."""
+    if not geometry.lines:
+        return 0.0
     known = np.vstack(geometry.lines)
-    scales = SAME_LINE_PX, SAME_LINE_PX, max(_depth_tolerance(geometry), MIN_SAME_DEPTH_PX)
-    distances, _ = cKDTree(known / scales).query(points / scales)
     in_first, of_result = (project(geometry.cameras[0], each) for each in (points, known))
     is_wanted = (in_first >= of_result.min(axis=0)) & (in_first <= of_result.max(axis=0))
-    return distances[is_wanted.all(axis=1)] < 1
+    return _measure_overlap(geometry, points[is_wanted.all(axis=1)], known)
+
+
+def _measure_confirmed(geometry: Geometry, points: np.ndarray) -> float:
+    """Return the fraction of a geometry's lines that is on some points."""
+    return _measure_overlap(geometry, np.vstack(geometry.lines), points) if geometry.lines else 0.0
+
+
+def _measure_overlap(geometry: Geometry, points: np.ndarray, others: np.ndarray) -> float:
+    scales = SAME_LINE_PX, SAME_LINE_PX, max(_depth_tolerance(geometry), MIN_SAME_DEPTH_PX)
+    distances, _ = cKDTree(others / scales).query(points / scales)
+    return float(np.count_nonzero(distances < 1) / max(len(points), 1))
 
 
 def _depth_tolerance(geometry: Geometry) -> float:

@@ -70,6 +70,7 @@ ONLY_FOR_IMAGES = (
     "microscope",
     "points",
     "lines_without_depth",
+    "keep_look_alikes",
 )
 UNEXPLAINED = (
     "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
@@ -107,6 +108,7 @@ def reconstruct_series(
     roi: BaseROI | None = None,
     points: Mapping[int | str, ArrayLike] | str | os.PathLike | None = None,
     lines_without_depth: bool = False,
+    keep_look_alikes: bool = False,
     foil_thickness: float | Sequence[float] | None = None,
     min_probability: float | None = None,
     show_progressbar: bool | None = None,
@@ -194,6 +196,9 @@ def reconstruct_series(
     lines_without_depth : bool
         Whether tilted images also give the lines that have got no depth, such as those that only
         one image shows. Tables mark them, and the contrast is not fitted.
+    keep_look_alikes : bool
+        Whether lines stay in the network although they look like curtains, fringes, particles or
+        seams of the camera. By default these are set aside.
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets its faces to it, and the density uses it.
@@ -271,6 +276,7 @@ def reconstruct_series(
                 thickness,
                 refine,
                 lines_without_depth,
+                keep_look_alikes,
             )
 
     def from_scans() -> DislocationNetwork:
@@ -293,6 +299,7 @@ def reconstruct_series(
             _judge_network(network, remarks)
         arguments = settings | {"refine": refine, "microscope": microscope}
         arguments["lines_without_depth"] = lines_without_depth or None
+        arguments["keep_look_alikes"] = keep_look_alikes or None
         if unused := [name for name in ONLY_FOR_IMAGES if arguments[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning

@@ -24,8 +24,9 @@ from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
-# images and no results of their fits, 6 no verdicts, and 7 no lines without depths.
-VERSION = 8
+# images and no results of their fits, 6 no verdicts, 7 no lines without depths, and 8 no lines
+# that are set aside.
+VERSION = 9
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 

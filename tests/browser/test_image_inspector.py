@@ -50,7 +50,22 @@ grey = float(pane.ax.images[0].get_array()[rows, columns].mean())
 n_junctions = len(editor.lines.junction_table())
 print(json.dumps([grey, n_junctions, editor.lines.contrast_table().burgers.iloc[-1]]))
 """
-CELLS = [START, OPEN, WHOLE_FIELD, FIRST_LINE, STATE]
+WITH_A_SEAM = """
+from hyperspy_stereo import reconstruct_series
+from tests.series.drawn_figure import G, draw_seamed_panels
+images = draw_seamed_panels()
+network = reconstruct_series(images, "Fe", g=G, mode="BF-TEM", show_progressbar=False)
+editor = network.inspect(images)
+editor
+"""
+# The middle of the longest line that is set aside, as fractions of the canvas.
+SET_ASIDE = """
+pane = editor._panel.image
+path = max(pane._set_aside.get_segments(), key=len)
+x, y = pane.ax.transData.transform(path[len(path) // 2]) / pane.figure.bbox.size
+print(json.dumps([x, 1 - y]))
+"""
+CELLS = [START, OPEN, WHOLE_FIELD, FIRST_LINE, STATE, WITH_A_SEAM, SET_ASIDE]
 CROPS = "document.querySelectorAll('.stereo-crop svg')"
 DIFFERENCE = "document.querySelector('.stereo-compact input[type=checkbox]')"
 # The buttons and texts of a series that are cut off, or would scroll.
@@ -132,3 +147,15 @@ def test_a_whole_field_of_eight_images_fits(page, pictures):
     press(page, "4: (?)")
     wait_for_text(page, "120 lines.")
     check_layout(page, pictures / "inspector_of_a_field.png")
+
+
+def test_a_line_that_was_set_aside_is_brought_back(page, pictures):
+    page.ask(f"{CELL}[{CELLS.index(WHOLE_FIELD)}].model.clearExecution()")
+    page.until(f"!{TABLE}")
+    run(page, CELLS.index(WITH_A_SEAM), 300)
+    page.until(f"{IMAGE}?.getBoundingClientRect().width > 300")
+    choose_tool(page, "Restore")
+    middle = printed(page, CELLS.index(SET_ASIDE))
+    check_layout(page, pictures / "restoring.png")
+    page.click(on_screen(page, IMAGE, middle))
+    wait_for_text(page, "Brought back line")

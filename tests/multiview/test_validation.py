@@ -57,6 +57,23 @@ def test_a_right_network_passes_and_the_check_does_not_start_from_it(geometry):
     assert of_spoiled.passed is False
 
 
+def test_a_network_with_false_copies_of_its_lines_does_not_pass(geometry):
+    half_foil = np.array([0, 0, geometry.faces.thickness(geometry.lines[0]) / 2])
+    copies = [line + half_foil for line in geometry.lines]
+    doubled = replace(geometry, lines=geometry.lines + copies, sigmas=2 * geometry.sigmas)
+    prediction = check_by_prediction(doubled)
+    assert prediction.reproduced > 0.8 and prediction.confirmed < 0.6
+    assert prediction.passed is None and "may be false" in repr(prediction)
+
+
+def test_repeated_exposures_do_not_confirm_each_other(images):
+    order = [0, 3, 0, 3]
+    rng = np.random.default_rng(0)
+    exposures = [replace(images[n], intensity=rng.poisson(images[n].intensity)) for n in order]
+    geometry = reconstruct_geometry(exposures, ROTATIONS[order], GROUPS[order])
+    assert "undecided: it needs a third tilt" in repr(check_by_prediction(geometry))
+
+
 @pytest.mark.filterwarnings("ignore:.*cannot be placed")
 def test_a_wrong_axis_does_not_pass(images):
     geometry = reconstruct_geometry(images, rotations_of(TILTS, axis=50), GROUPS)

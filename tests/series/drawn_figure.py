@@ -15,6 +15,7 @@ VECTORS = np.array([(0.5, 0.5, 0.5), (0.5, -0.5, 0.5), (1, 0, 0), (0, 1, 0)])
 CLASSES = ["1/2<111>", "1/2<111>", "<100>", "<100>"]
 CAMERAS = distort(rotations_of([(0, 0), (4, 2), (-2, 5), (3, -4)]))
 ARCS = draw_arcs(count=12)
+SEAM_ROW = 145
 
 
 def draw_panel(lines, camera, seed=0, n_particles=40):
@@ -39,6 +40,13 @@ def draw_panels():
 
 def as_signals(panels):
     return [hs.signals.Signal2D(panel) for panel in panels]
+
+
+def draw_seamed_panels():
+    """Return the panels as signals, from a camera with three dull rows."""
+    panels = np.array(draw_panels())
+    panels[:, SEAM_ROW - 1 : SEAM_ROW + 2] *= 0.65
+    return as_signals(panels)
 
 
 def write_rotated_pair(folder):

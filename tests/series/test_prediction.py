@@ -82,11 +82,11 @@ def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
     assert recording_noun(loaded) == "image" and recording_noun(network_of(junction())) == "scan"
 
 
-def test_networks_have_format_16_and_format_13_still_opens(tmp_path):
+def test_networks_have_format_17_and_format_13_still_opens(tmp_path):
     path = network_of(junction()).save(tmp_path / "network.csv")
     text = path.read_text(encoding="utf-8")
-    assert "version: 16" in text
-    path.write_text(text.replace("version: 16", "version: 13"), encoding="utf-8")
+    assert "version: 17" in text
+    path.write_text(text.replace("version: 17", "version: 13"), encoding="utf-8")
     assert DislocationNetwork.load(path).series.prediction is None
 
 
@@ -98,7 +98,7 @@ def test_a_file_of_edits_keeps_the_prediction(tmp_path, version):
     part = network.keep(network.line_index < 2)
     file.write(Corrections(network, [Edit("delete", ((1, 2),))], part))
     content = json.loads(path.read_text())
-    assert content["version"] == 8
+    assert content["version"] == 9
     path.write_text(json.dumps(content | {"version": version}))
     corrected = EditFile(path, "scan").corrections_for(network, image).corrected
     assert corrected.n_lines == 2

@@ -101,7 +101,7 @@ def test_nothing_that_needs_depths_is_made_up(network, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".npz", ".csv"])
-def test_format_16_keeps_lines_without_depths(network, tmp_path, suffix):
+def test_files_keep_lines_without_depths(network, tmp_path, suffix):
     loaded = load(network.save(tmp_path / f"lines{suffix}"))
     assert repr(loaded) == repr(network)
     assert loaded.evidence_table().equals(network.evidence_table())

@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.series.answers import (
     label_vectors,
     list_answers,
 )
+from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, line_roles
 from hyperspy_stereo.lines.series.record import Choice, Series, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
@@ -76,7 +77,7 @@ class Row:
     line, number : int
         Index of the line, and the number that figures print on it.
     burgers : str
-        Label of the vector, `UNDECIDED` or `NONE_FITS`.
+        Label of the vector, `UNDECIDED`, `NONE_FITS`, or why the line can have none.
     marks : str
         `BY_HAND` if the vector was set by hand or follows from such a vector; else "".
     probability : float
@@ -99,7 +100,7 @@ class Row:
     @property
     def has_vector(self) -> bool:
         """Whether `burgers` is a vector."""
-        return self.burgers not in (UNDECIDED, NONE_FITS)
+        return self.burgers not in (UNDECIDED, NONE_FITS, *WITHOUT_VECTOR.values())
 
     @property
     def conclusion(self) -> tuple[list[str], float]:
@@ -125,6 +126,7 @@ def collect_rows(
     is_contradicted = find_contradictions(network)
     answers = list_answers(network)
     numbers = labels_of(network)
+    roles = line_roles(network)
     paths = network.split_by_line(np.arange(len(network.points)))
 
     rows = []
@@ -146,7 +148,9 @@ def collect_rows(
             probability = _probability_of(series, path[0], uvw)
             if is_sign_open:
                 probability += _probability_of(series, path[0], -uvw)
-        burgers = label or (NONE_FITS if is_foreign[line] else UNDECIDED)
+        burgers = label or WITHOUT_VECTOR.get(
+            roles[line], NONE_FITS if is_foreign[line] else UNDECIDED
+        )
         marks = BY_HAND if is_chosen[path[0]] else ""
         answer = answers[line]
         remaining = label_vectors(answer, network.crystal_frame)

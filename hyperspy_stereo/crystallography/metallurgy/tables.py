@@ -36,7 +36,7 @@ from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.nodes import can_add_up
+from hyperspy_stereo.lines.series.nodes import UNRESOLVED, can_add_up, is_knot
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, fitted_pixel_size
 
@@ -106,7 +106,9 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
         do_all_pass = all(end in pieces.partners for end in ends)
         if node in crossings or (do_all_pass and network.series is None):
             kind = CROSSING
-        if do_all_pass:
+        if is_knot(network, len(ends)):
+            kind, reaction, is_balanced = UNRESOLVED, f"a knot of {len(ends)} arms", None
+        elif do_all_pass:
             verb = " crosses " if kind == CROSSING else " meets "
             passing = [pieces.path_from(end) for end in ends if end < pieces.partners[end]]
             reaction = verb.join(path_label(network, path, frame) or "?" for path in passing)

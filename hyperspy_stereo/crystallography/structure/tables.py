@@ -19,6 +19,7 @@ from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
+from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors, unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
@@ -93,6 +94,8 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     table["basis"] = [answer.basis for answer in answers]
     if (is_depthless := find_depthless_lines(network)).any():
         table["has_depth"] = ~is_depthless
+    if (roles := line_roles(network)).any():
+        table["kind"] = [Role(role).label for role in roles]
     return as_table(table, network.units)
 
 

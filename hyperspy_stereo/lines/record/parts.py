@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.record.line_warnings import hand_on_warnings
 from hyperspy_stereo.lines.record.point_values import PointChange
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.agreement import rescale_agreement
+from hyperspy_stereo.lines.series.findings import stretch_findings
 from hyperspy_stereo.lines.series.prediction import rescale_prediction
 from hyperspy_stereo.lines.series.record import Series
 
@@ -102,8 +103,14 @@ def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwo
         series.agreement, change.lateral_nm, axial_nm
     )
     prediction = series.prediction and rescale_prediction(series.prediction, change.lateral_nm)
-    steps = series.steps * change.lateral_nm
-    return replace(series, steps=steps, matches=matches, agreement=agreement, prediction=prediction)
+    return replace(
+        series,
+        steps=series.steps * change.lateral_nm,
+        matches=matches,
+        agreement=agreement,
+        prediction=prediction,
+        _findings=stretch_findings(series._findings, change.axial / change.lateral),
+    )
 
 
 def _rescale_fit(

@@ -9,6 +9,7 @@ from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
+from hyperspy_stereo.lines.series.findings import LOOPS, line_roles
 from hyperspy_stereo.lines.series.open_signs import (
     MAX_INDEX_ERROR,
     unsigned_label,
@@ -40,6 +41,7 @@ UNDECIDED = "undecided"
 BY_EXTINCTIONS = "extinctions"
 BY_BOTH = "extinctions and contrast"
 BY_CONTRAST = "strength and side of contrast"
+BY_HABIT = "plane and visibility of the loop"
 
 
 class Answer(NamedTuple):
@@ -87,6 +89,7 @@ def list_answers(network: DislocationNetwork) -> list[Answer]:
     is_extinct = np.isin(verdicts, EXTINCT) & series.reflections.any(axis=1)
     has_extinction = is_extinct @ is_hidden.T
     is_depthless = find_depthless_lines(network)
+    roles = line_roles(network)
 
     for line in np.flatnonzero(probability.any(axis=1) | is_given.any(axis=1)):
         chosen = np.flatnonzero(is_given[line])
@@ -108,6 +111,8 @@ def list_answers(network: DislocationNetwork) -> list[Answer]:
         basis = BY_BOTH if has_extinction[line, chosen[0]] else BY_CONTRAST
         if is_depthless[line] or set(np.flatnonzero(is_allowed[line])) == set(chosen):
             basis = BY_EXTINCTIONS
+        elif roles[line] in LOOPS:
+            basis = BY_HABIT
         answers[line] = Answer(uvw[chosen], float(of_set), basis=basis)
         is_one_class = (classes[chosen] == classes[in_class]).all()
         if is_one_class or of_class[in_class] >= MIN_CLASS_PROBABILITY:

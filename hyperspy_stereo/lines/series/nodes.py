@@ -19,6 +19,8 @@ INDEX_TOLERANCE = 1e-3
 HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; nearer, it was bent
 AXIS_WEIGHTS = np.array([1, 1, 0.3])  # of x, y and z in a direction, as depths are less certain
 MAX_CROSSING_TURN_DEG = 20.0  # nine in ten stretches of fitted lines turn by less
+MAX_RESOLVED_ARMS = 4  # of a junction in micrographs; more belong to several nodes
+UNRESOLVED = "unresolved"
 
 
 class Node(NamedTuple):
@@ -65,6 +67,11 @@ def find_nodes(network: DislocationNetwork) -> list[Node]:
     groups = cKDTree(network.points[nearby]).query_ball_point(ends, tolerance, return_sorted=True)
     distinct = [nearby.take(group) for group in sorted(set(map(tuple, groups)))]
     return [Node(points, senses[points]) for points in distinct]
+
+
+def is_knot(network: DislocationNetwork, n_arms: int) -> bool:
+    """Return whether so many arms meet in a node that micrographs do not tell how they join."""
+    return n_arms > MAX_RESOLVED_ARMS and is_by_geometry(network)
 
 
 def find_crossings(network: DislocationNetwork) -> np.ndarray:

@@ -22,9 +22,10 @@ MAX_DISTANCE_NM = 3.0  # in any one image, unless its pixels or its lines are la
 MIN_IMAGES_TO_REPRODUCE = 5  # with fewer, the lines of the others are too poor to refute a result
 PASSING_REPRODUCED = 0.7
 FAILING_REPRODUCED = 0.5
+PASSING_CONFIRMED = 0.66
 PASSING_AT_DEPTH = 0.68
 MAX_AXIS_ERROR_DEG = 5.0
-FIGURES = ("tolerance", "reproduced", "at_depth", "axis_error")
+FIGURES = ("tolerance", "reproduced", "at_depth", "axis_error", "confirmed", "n_views")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -61,6 +62,11 @@ class Prediction:
     axis_error : float
         Angle in degrees by which the lines have rotated the noted axis of the holder, clockwise.
         The last four are NaN in results of version 0.6.
+    confirmed : float
+        Fraction of the lines from all images that are among the predicted ones. The others may be
+        false.
+    n_views : float
+        Number of images at different tilts. The last two are NaN in results before version 0.8.
     """
 
     image: np.ndarray
@@ -74,6 +80,8 @@ class Prediction:
     reproduced: float = np.nan
     at_depth: float = np.nan
     axis_error: float = np.nan
+    confirmed: float = np.nan
+    n_views: float = np.nan
 
     @property
     def distance(self) -> float:
@@ -121,11 +129,12 @@ class Prediction:
 
 def _judge(prediction: Prediction) -> tuple[bool | None, str]:
     """Return the verdict, and its reason unless the two distances are that."""
-    n_images = len(prediction.steps)
+    n_images = np.fmin(len(prediction.steps), prediction.n_views)
     if prediction.is_mirrored:
         return False, "the noted indices fit the mirror image, as after a reversed holder"
     if n_images < MIN_IMAGES:
-        return None, "it needs a third image"
+        is_repeated = len(prediction.steps) >= MIN_IMAGES
+        return None, f"it needs a third {'tilt' if is_repeated else 'image'}"
     if abs(prediction.axis_error) > MAX_AXIS_ERROR_DEG:
         return False, f"the lines want holder_axis changed by {prediction.axis_error:+.0f}° or more"
     if len(prediction.image) < MIN_POINTS:
@@ -139,6 +148,9 @@ def _judge(prediction: Prediction) -> tuple[bool | None, str]:
         is_refuted = prediction.reproduced < FAILING_REPRODUCED
         verdict = False if is_refuted and n_images >= MIN_IMAGES_TO_REPRODUCE else None
         return verdict, f"without them, {prediction.reproduced:.0%} of the depths are found again"
+    if prediction.confirmed < PASSING_CONFIRMED:
+        unconfirmed = 1 - prediction.confirmed
+        return None, f"{unconfirmed:.0%} of the length is not found again, and may be false"
     if prediction.distance > PASSING_RATIO * prediction.flat_distance:
         return None, "the two are too alike to tell"
     if prediction.at_depth < PASSING_AT_DEPTH:

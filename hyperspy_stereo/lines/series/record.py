@@ -13,6 +13,7 @@ from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
 from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.findings import Finding, finding_arrays, findings_from_arrays
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
@@ -32,6 +33,7 @@ OF_VERDICTS = {
     "_original_probability": 0,
     "_is_foreign": 0,
     "_lacks_depth": 0,
+    "_roles": 0,
 }
 LATER_PER_POINT = ("is_open", "chosen_by", *OF_VERDICTS)
 # Files may lack these.
@@ -43,6 +45,7 @@ LATER = (
     "prediction",
     "_fit_arrays",
     "_posed_arrays",
+    "_findings",
 )
 PREFIX = "series_"
 UNKNOWN_G = "(?)"
@@ -126,6 +129,8 @@ class Series:
     _original_probability: np.ndarray | None = None  # (N, K), before any verdict by hand
     _is_foreign: np.ndarray | None = None  # (N,), 1 where the contrast contradicts all candidates
     _lacks_depth: np.ndarray | None = None  # (N,), 1 where z is only that of the middle plane
+    _roles: np.ndarray | None = None  # (N,), the `Role` of each line
+    _findings: tuple[Finding, ...] = ()
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -149,6 +154,7 @@ class Series:
         if self.prediction is not None:
             of_prediction = prediction_arrays(self.prediction)
             arrays |= {f"prediction_{name}": each for name, each in of_prediction.items()}
+        arrays |= {f"finding_{name}": each for name, each in finding_arrays(self._findings).items()}
         for number, match in enumerate(self.matches):
             of_match = match_arrays(match, with_images)
             arrays |= {f"scan{number}_{name}": values for name, values in of_match.items()}
@@ -205,6 +211,8 @@ class Series:
             _original_probability=read_table("original_probability", len(candidates)),
             _is_foreign=arrays.get(f"{PREFIX}is_foreign"),
             _lacks_depth=arrays.get(f"{PREFIX}lacks_depth"),
+            _roles=arrays.get(f"{PREFIX}roles"),
+            _findings=findings_from_arrays(_with_prefix(arrays, f"{PREFIX}finding_")),
         )
 
     def __repr__(self) -> str:

@@ -22,7 +22,7 @@ from hyperspy_stereo.multiview.junctions.sites import Site, find_sites, resolve_
 from hyperspy_stereo.multiview.polylines import MIN_POINTS
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
 
-MIN_JUNCTION_PROBABILITY = 0.55  # with eight images, four in five of such sites are junctions
+MIN_JUNCTION_PROBABILITY = 0.7  # so that at most a third of the reported junctions are false
 
 
 class JoinedLines(NamedTuple):
@@ -39,6 +39,8 @@ def join_lines(geometry: Geometry, name: Callable[..., NamedLines]) -> JoinedLin
     `name` is `name_vectors`, with all arguments bound but the geometry and `may_cut`. Lines
     without vectors get no junctions: by shape alone, most of them would be false.
     """
+    if not geometry.lines:
+        return JoinedLines(geometry, name(geometry), np.zeros((0, 2)))
     sites = find_sites(geometry.lines)
     probabilities = estimate_probabilities(measure_cues(geometry, sites, name))
     chosen = choose_sites(sites, probabilities)

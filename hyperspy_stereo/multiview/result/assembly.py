@@ -15,8 +15,10 @@ from hyperspy_stereo.light_field.by_hand.change import from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.answers import name_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
+from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Finding, Role, line_roles
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
+from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_by_geometry, series_record
 from hyperspy_stereo.multiview.polylines import Polylines, interpolate_along, resample
@@ -27,7 +29,7 @@ from hyperspy_stereo.multiview.visibility.extinctions import (
     weigh_extinctions,
 )
 from hyperspy_stereo.multiview.visibility.foreign import find_foreign_lines, measure_misfits
-from hyperspy_stereo.multiview.visibility.judging import Judgement, judge_lines
+from hyperspy_stereo.multiview.visibility.judging import Judgement, judge_lines, with_known_margins
 from hyperspy_stereo.threads import in_threads
 
 FITTED_WORKING_PIXEL_NM = 2.3  # suits the lines of bright-field STEM, whose contrast is fitted
@@ -56,6 +58,10 @@ class Segment:
         For a line without a depth, the px by which each image shows it beside its points.
     trust : (S,) ndarray or float
         From 0 to 1; how sure its position in each image is.
+    role : Role
+        Whether it is a loop; the assembly finds the other roles.
+    margins : (S,) ndarray or None
+        Log odds that g·b is not 0, if these are known better than from its profiles.
     """
 
     points: np.ndarray
@@ -67,6 +73,8 @@ class Segment:
     junctions: np.ndarray
     offsets: np.ndarray | None = None
     trust: np.ndarray | float = 1.0
+    role: Role = Role.LINE
+    margins: np.ndarray | None = None
 
 
 @dataclass(frozen=True, eq=False)
@@ -105,12 +113,13 @@ def assemble_segments(
     candidates: np.ndarray,
     recordings: Recordings,
     visibility: np.ndarray,
+    findings: Sequence[Finding] = (),
 ) -> DislocationNetwork:
     """Return one or more segments with the frame, the unit and the record of a `template`.
 
     Their probabilities are those of the `candidates` (K, 3). The `visibility` (N, S) is that of
     their points in each recording. In images the lines also get their verdicts, and lose the
-    vectors that these contradict.
+    vectors that these contradict. So do the lines at the sheets among the `findings`.
     """
     points = np.vstack([segment.points for segment in segments])
     sizes = np.array([len(segment.points) for segment in segments])
@@ -132,6 +141,7 @@ def assemble_segments(
     )
     network.match = None  # it was that of the first scan alone
     network.burgers = np.array([segment.burgers for segment in segments])[line_index]
+    roles = _find_roles(network, segments, findings, recordings.pixel_size)
     network.series = Series(
         reflections=recordings.reflections,
         azimuths=recordings.azimuths,
@@ -146,6 +156,8 @@ def assemble_segments(
         junctions=junctions,
         images=recordings.images,
         _lacks_depth=lacks_depth[line_index] if lacks_depth.any() else None,
+        _roles=roles[line_index] if roles.any() else None,
+        _findings=tuple(findings),
     )
     from_pixels = inverse_pose(recordings.to_first / recordings.pixel_size)
     poses = recordings.poses @ np.vstack([from_pixels, [0, 0, 0, 1]])
@@ -157,8 +169,23 @@ def assemble_segments(
         lines = [segment.points for segment in segments]
         trust = np.array([each.trust * np.ones(len(poses)) for each in segments])
         judgement = judge_on_images(network, lines, recordings, visibility, offsets, trust)
-        _add_judgement(network, judgement)
+        known = {n: each.margins for n, each in enumerate(segments) if each.margins is not None}
+        _add_judgement(network, with_known_margins(judgement, known))
     return network
+
+
+def _find_roles(
+    network: DislocationNetwork,
+    segments: Sequence[Segment],
+    findings: Sequence[Finding],
+    pixel_size: float,
+) -> np.ndarray:
+    """Return the `Role` (L,) of each segment; the `pixel_size` is that of the first image, nm."""
+    working_pixel = series_entry(network, "working_pixel_nm", FITTED_WORKING_PIXEL_NM)
+    lines = network.split_by_line(network.points_in_scan)
+    by_sheets = assign_roles(lines, findings, working_pixel / pixel_size)
+    own = np.array([segment.role for segment in segments], np.uint8)
+    return np.where((own == Role.LINE) | (by_sheets == Role.OTHER_GRAIN), by_sheets, own)
 
 
 def stack_offsets(segments: Sequence[Segment]) -> np.ndarray:
@@ -215,8 +242,11 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
     series, line_index = network.series, network.line_index
     assert series is not None and network.burgers is not None
     misfits = measure_misfits(network, judgement.margins)
+    roles = line_roles(network)
+    misfits[roles != Role.LINE] = np.nan
     foreign = find_foreign_lines(misfits, network.line_lengths)
     of_lines = _weigh_verdicts(network, judgement) * foreign.credit[:, None]
+    of_lines[np.isin(roles, list(WITHOUT_VECTOR))] = 0
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
     if is_by_geometry(network) and is_signed.any():
@@ -240,8 +270,9 @@ def _weigh_verdicts(network: DislocationNetwork, judgement: Judgement) -> np.nda
         return probability
     known = judgement.margins, series.reflections, series.candidates
     if frame.hexagonal:  # the law of the contrast, which is mostly that of cubic metals, errs there
-        probability = heed_extinctions(probability, *known)
-        probability = pool_inseparable(probability, *known, name_classes(series.candidates, frame))
+        revised = heed_extinctions(probability, *known)
+        revised = pool_inseparable(revised, *known, name_classes(series.candidates, frame))
+        probability = np.where(line_roles(network)[:, None] == Role.LINE, revised, probability)
     is_depthless = find_depthless_lines(network)
     probability[is_depthless] = weigh_extinctions(*known)[is_depthless]
     return probability

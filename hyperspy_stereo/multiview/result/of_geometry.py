@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.depthless import lacks_depth
+from hyperspy_stereo.lines.series.findings import LOOPS, Finding, line_roles
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, line_verdicts
@@ -25,11 +26,13 @@ from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import resample
 from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.multiview.result.assembly import Segment, assemble_segments, stack_offsets
+from hyperspy_stereo.multiview.result.of_survey import list_ring_segments, place_findings
 from hyperspy_stereo.multiview.result.of_tracks import (
     list_depthless_segments,
     measure_depthless_length,
 )
 from hyperspy_stereo.multiview.result.posed_images import PosedImage, PosedImages
+from hyperspy_stereo.multiview.specimen.survey import Survey
 from hyperspy_stereo.multiview.views.detecting import whole_box
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
@@ -124,6 +127,7 @@ def network_of_geometry(
     record: dict[str, Any],
     junctions: np.ndarray | None = None,
     includes_depthless: bool = False,
+    survey: Survey | None = None,
 ) -> DislocationNetwork:
     """Return the named lines, the longest first, in nm from the first pixel of the first image.
 
@@ -143,13 +147,15 @@ def network_of_geometry(
         Probability of a junction at both ends of each named stretch.
     includes_depthless : bool
         Whether the lines of the images that have got no depth follow the others.
+    survey : Survey, optional
+        The loops, which follow the lines, and the findings.
 
     Raises
     ------
     ValueError
         If there is no line.
     """
-    if not geometry.lines:
+    if not (geometry.lines or (survey and survey.rings)):
         raise ValueError(
             "No line is found in more than one image. Check mode, holder_angles and holder_axis, "
             "and that the images show dislocations."
@@ -168,12 +174,17 @@ def network_of_geometry(
             for segment, at_ends in zip(segments, junctions, strict=True)
         ]
     segments.sort(key=lambda segment: -arc_length(segment.points)[-1])
+    findings = []
+    if survey is not None:
+        segments += list_ring_segments(survey, posed, named.candidates)
+        findings = place_findings(survey.findings + includes_depthless * survey.curves_aside, posed)
     if includes_depthless:
         segments += list_depthless_segments(geometry, posed, len(named.candidates))
     else:
         length = measure_depthless_length(geometry, posed)
         template.note(Series=series_record(template) | {"length_without_depth_px": length})
-    return drop_unseen_lines(assemble_on_images(template, segments, named.candidates, posed, None))
+    network = assemble_on_images(template, segments, named.candidates, posed, None, findings)
+    return drop_unseen_lines(network)
 
 
 def make_template(
@@ -209,6 +220,7 @@ def drop_unseen_lines(network: DislocationNetwork) -> DislocationNetwork:
     clearest = [along_line.sum(axis=0).argmax() for along_line in detected]
     is_seen = np.isin(verdicts, SHOWN).any(axis=1)
     is_seen |= ~np.isin(verdicts[range(network.n_lines), clearest], EXTINCT)
+    is_seen |= np.isin(line_roles(network), LOOPS)
     is_kept = is_seen[network.line_index] | ~lacks_depth(network)
     return network if is_kept.all() else selected_part(network, is_kept, "faint in all images")
 
@@ -250,13 +262,14 @@ def assemble_on_images(
     candidates: np.ndarray,
     posed: PosedImages,
     prediction: Prediction | None,
+    findings: Sequence[Finding] = (),
 ) -> DislocationNetwork:
     """Return the result of `assemble_segments` with its posed images, open ends and check."""
     assert template.image_shape is not None
     points = np.vstack([segment.points for segment in segments])
     visibility = posed.measure_visibility(points, stack_offsets(segments))
     recordings = posed.as_recordings(template.image_shape)
-    network = assemble_segments(template, segments, candidates, recordings, visibility)
+    network = assemble_segments(template, segments, candidates, recordings, visibility, findings)
     assert network.series is not None
     network.series = replace(
         network.series,

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.series.findings import Role
 from hyperspy_stereo.multiview.cameras import back_project, beam_directions, project
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.planar.following import (
@@ -41,19 +43,25 @@ def follow_in_foil(views: Sequence[LineView], cameras: np.ndarray, faces: Slab) 
 
 
 def list_depthless_segments(
-    geometry: Geometry, posed: PosedImages, n_candidates: int
+    geometry: Geometry, posed: PosedImages, n_candidates: int, loops: Sequence[Track] = ()
 ) -> list[Segment]:
-    """Return a segment for each line of the views that a geometry lacks, the longest first."""
+    """Return a segment for each line of the views that a geometry lacks, the longest first.
+
+    Some `loops` that were tracked before come last.
+    """
     follower = follow_in_foil(geometry.views, geometry.cameras, geometry.faces)
     known = [project(geometry.cameras, line) for line in geometry.lines]
     corners = np.array([view.corner for view in geometry.views])
     segments = []
-    for track in collect_tracks(follower, known):
-        in_given = posed.working_pixel * (track.paths + corners[:, None])
-        segments.append(_as_segment(track._replace(paths=in_given), posed, n_candidates))
-    if not np.array_equal(posed.region, posed.images[0].is_valid):
+    by_role = {Role.LINE: collect_tracks(follower, known), Role.UNORIENTED_LOOP: loops}
+    for role, tracks in by_role.items():
+        for track in tracks:
+            in_given = posed.working_pixel * (track.paths + corners[:, None])
+            segment = _as_segment(track._replace(paths=in_given), posed, n_candidates)
+            segments.append(replace(segment, role=role))
+    if posed.has_roi:
         segments = [each for each in segments if posed.covers(each.points) >= MIN_REGION_FRACTION]
-    return sorted(segments, key=lambda segment: -len(segment.points))
+    return sorted(segments, key=lambda segment: (segment.role, -len(segment.points)))
 
 
 def measure_depthless_length(geometry: Geometry, posed: PosedImages) -> float:

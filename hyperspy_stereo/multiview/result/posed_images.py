@@ -214,6 +214,11 @@ class PosedImages:
         """The affine maps (S, 3, 4) from the foil to the px of each image."""
         return np.array([image.to_pixels for image in self.images])
 
+    @property
+    def has_roi(self) -> bool:
+        """Whether lines were sought in only a part of the first image."""
+        return not np.array_equal(self.region, self.images[0].is_valid)
+
     def measure_visibility(self, points: np.ndarray, offsets: np.ndarray) -> np.ndarray:
         """Return the probability (n, S) of a line at some `offsets` (n, S, 2) in px from points."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -61,6 +62,12 @@ class LineView:
         """Return which positions (n, 2) are on valid pixels."""
         is_inside = ((positions >= -0.5) & (positions <= self.size + 0.5)).all(axis=1)
         return is_inside & nearest_values(self.is_valid, positions)
+
+    def with_curves(self, curves: list[np.ndarray]) -> LineView:
+        """Return the same view with other curves, the longest first."""
+        view = copy(self)
+        object.__setattr__(view, "curves", sorted(curves, key=len, reverse=True))
+        return view
 
     def cropped(self, low: np.ndarray, high: np.ndarray) -> LineView:
         """Return the part between two positions (2,), or the nearest part of a minimal size."""

@@ -17,6 +17,7 @@ from matplotlib.lines import Line2D
 from hyperspy_stereo.crystallography.evidence_table.choosing import check_indices
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, labels_of
 from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.findings import list_set_aside, list_sheets
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import (
@@ -32,6 +33,11 @@ from hyperspy_stereo.plotting.annotated.colouring import (
     draw_rimmed_lines,
     legend_handles,
     line_scale,
+)
+from hyperspy_stereo.plotting.annotated.findings import (
+    draw_findings,
+    finding_handles,
+    project_findings,
 )
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, draw_g, move_above, sense_arrows
@@ -59,6 +65,7 @@ def plot_scans(
     indices: Sequence[int] | None = None,
     numbers: bool | Sequence[int] = True,
     colour: str | None = None,
+    set_aside: bool = False,
 ) -> Figure:
     """See `DislocationNetwork.plot_scans`; it draws into a `figure` if one is given."""
     series = series_with_images(network, "plot_scans")
@@ -73,13 +80,15 @@ def plot_scans(
     n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes[shown].T))
     width = n_columns * PANEL_INCH if figure is None else figure.get_figwidth()
     row_height = min(aspect, 2) * width / n_columns + HEADER_INCH
-    size = figsize or (width, n_rows * row_height + LEGEND_INCH * lines)
+    size = figsize or (width, n_rows * row_height + LEGEND_INCH * (lines or set_aside))
     figure = figure or plt.figure(FigureClass=CellFigure, layout="constrained")
     figure.set_size_inches(size)
     if indices is None and n_scans < n_all:
         figure.suptitle(f"{n_scans} of {n_all} {recording_noun(network)}s", fontsize="medium")
 
-    colouring = colouring_of(network, colour or choose_colour(network))
+    findings = list_sheets(network) * lines + list_set_aside(network) * set_aside
+    of_findings = project_findings(network, findings)
+    colouring = colouring_of(network, colour or ("white" if set_aside else choose_colour(network)))
     colours = network.split_by_line(colouring.colours)
     panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
     if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
@@ -88,15 +97,18 @@ def plot_scans(
     for index, panel in zip(shown, panels.ravel().tolist(), strict=False):
         ax = figure.add_subplot(n_rows, n_columns, panel + 1)
         paths = draw_scan(ax, network, index, numbered)
+        draw_findings(ax, findings, of_findings, index)
         if lines:
             _draw_lines(ax, paths, colours, is_extinct[:, index])
         if lines and not is_planar(network):  # only a signed vector needs a sense
             numbered_paths = [paths[line] for line in numbered]
             arrows = sense_arrows(ax, numbered_paths, 0.7 * rcParams["font.size"])
             arrows.set_facecolor([colours[line][0] for line in numbered])
+    handles = finding_handles(findings)
     if lines:
-        handles = legend_handles(colouring.legend)
-        handles.append(Line2D([], [], color=UNNAMED, ls=":", label="invisible or residual"))
+        dotted = Line2D([], [], color=UNNAMED, ls=":", label="invisible or residual")
+        handles = [*legend_handles(colouring.legend), dotted, *handles]
+    if handles:
         per_row = -(-len(handles) // (1 + (len(handles) > 8)))
         figure.legend(
             handles=handles,

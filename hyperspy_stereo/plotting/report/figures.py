@@ -11,7 +11,6 @@ import numpy as np
 from matplotlib import rc_context
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
-from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.depthless import is_planar
@@ -22,6 +21,7 @@ from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import choose_recordings, depths_to_show
 from hyperspy_stereo.plotting.annotated.scans import HEADER_INCH, MAX_PANELS, plot_scans
 from hyperspy_stereo.plotting.evidence.figure import plot_evidence
+from hyperspy_stereo.plotting.metallurgy.loop_sizes import plot_loops
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
     scale_bar,
@@ -48,7 +48,6 @@ if TYPE_CHECKING:
 DPI = 150
 WIDTH_INCH = 7.0
 N_MATCH_ROWS = 4
-N_LOOP_BINS = 20  # at most
 N_EVIDENCE_ROWS = 3
 OVERLAY_FONT_PT = 7.5
 CHART_FONT_PT = 9.0
@@ -128,10 +127,10 @@ def figures_html(result: Any) -> str:
         )
     if is_network and len(loops := result.small_loops()):
         caption = (
-            f"Diameters of the small loops ({len(loops)}), and their mean (orange). Faint loops, "
+            f"Diameters of the small loops ({len(loops)}), and their mean (line). Faint loops, "
             "and those below about two pixels, are missed."
         )
-        if np.isfinite(loops.mean_diameter[1]):
+        if np.isfinite(loops.diameter_errors).any():
             caption += (
                 " The band is the error of the mean; that of one diameter is "
                 f"{np.nanmean(loops.diameter_errors / loops.diameters):.0%}."
@@ -309,16 +308,7 @@ def _histograms(result: Any, is_network: bool) -> Figure:
 
 def _loop_histogram(loops: SmallLoops) -> Figure:
     figure = new_figure(WIDTH_INCH, 2.3, layout="constrained")
-    ax = figure.add_subplot()
-    edges = MaxNLocator(N_LOOP_BINS, steps=[1, 2, 5]).tick_values(0, 1.2 * loops.diameters.max())
-    ax.hist(loops.diameters, edges, color=OKABE_ITO["blue"], edgecolor="white")
-    mean, error = loops.mean_diameter
-    ax.axvline(mean, color=OKABE_ITO["orange"])
-    if np.isfinite(error):
-        ax.axvspan(mean - error, mean + error, color=OKABE_ITO["orange"], alpha=0.2, lw=0, zorder=0)
-    ax.set(xlabel=f"diameter ({literal(loops.units)})", ylabel="small loops")
-    ax.yaxis.set_major_locator(MaxNLocator(5, integer=True))
-    ax.spines[["top", "right"]].set_visible(False)
+    plot_loops(loops, figure.add_subplot())
     return figure
 
 

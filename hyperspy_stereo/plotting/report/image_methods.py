@@ -9,6 +9,13 @@ import numpy as np
 
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.findings import (
+    LOOPS,
+    PLURALS,
+    line_roles,
+    list_sheets,
+    measure_set_aside,
+)
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
@@ -36,6 +43,12 @@ WITHOUT_DEPTHS = (
     "it could shift and bend. A perceptron, trained on simulated images, judged its visibility "
     "there, and its possible Burgers vectors follow from g·b = 0 alone [contrast]. For a density, "
     "its length in the image was multiplied by 4/π."
+)
+SECOND_NETWORK = "A second U-Net, trained mostly on simulations, read the other features."
+FLAT_LOOPS = "Loops were found as ellipses, and their longest extents were taken as diameters."
+LOOPS_IN_SPACE = (
+    "Loops were found as ellipses, and one circle was fitted to all images of each. Their vectors "
+    "follow from their visibility and their planes, assuming that most loops are prismatic."
 )
 REGISTRATIONS = {
     "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
@@ -127,7 +140,8 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
     if "mode" not in record:
         return []
     if is_planar(network):
-        return ["Dislocations were detected in each image by a U-Net [unet].", WITHOUT_DEPTHS]
+        detection = "Dislocations were detected in each image by a U-Net [unet]."
+        return [detection, WITHOUT_DEPTHS, *_describe_findings(network)]
     sentences = [
         "Dislocations were detected in each image by a U-Net [unet], and traced in three "
         "dimensions from their parallax [parallax] in the images together."
@@ -150,7 +164,23 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
         )
     if lacks_depth(network).any():
         sentences += ["Further lines, for which no parallax was found, were added.", WITHOUT_DEPTHS]
-    return sentences
+    return sentences + _describe_findings(network)
+
+
+def _describe_findings(network: DislocationNetwork) -> list[str]:
+    """Return sentences on the look-alikes, the loops and the sheets that a result has."""
+    sentences = []
+    if aside := measure_set_aside(network):
+        kinds = "; ".join(PLURALS[kind] for kind in aside)
+        sentences.append(f"Lines were set aside if they looked like one of these: {kinds}.")
+    if np.isin(line_roles(network), LOOPS).any():
+        sentences.append(FLAT_LOOPS if is_planar(network) else LOOPS_IN_SPACE)
+    if list_sheets(network):
+        sentences.append(
+            "Fringes of faults and boundaries were outlined, and lines that bound a fault or lie "
+            "beyond a boundary were given no vector."
+        )
+    return [SECOND_NETWORK, *sentences] if sentences else []
 
 
 def describe_image_fit(network: DislocationNetwork) -> list[str]:

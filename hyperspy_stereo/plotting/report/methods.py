@@ -9,6 +9,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+import numpy as np
+
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
@@ -390,11 +392,12 @@ def _density(network: Any) -> list[str]:
             f"Burgers vectors that {shown_by}, assuming equivalent vectors to be equally frequent."
         )
     if len(loops := network.small_loops()):
+        limit = f" below {loops.max_diameter:.3g} {loops.units} in diameter"
         sentences.append(
-            f"Closed lines below {loops.max_diameter:.3g} {loops.units} in diameter were counted "
+            f"Closed lines{limit if np.isfinite(loops.max_diameter) else ''} were counted "
             "as small loops, and the density is given with and without them. Their number per "
             "volume omits those that were too faint or too small to be found. The error of their "
-            "diameters was measured on simulated scans."
+            f"diameters was measured on simulated {recording_noun(network)}s."
         )
     return sentences
 

@@ -34,18 +34,21 @@ from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
+from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import measure_offsets, scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
+    Verdict,
     measured_verdicts,
     verdicts_by_hand,
 )
 from hyperspy_stereo.multiview.reconstruction import refit_lines
 from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImage
+from hyperspy_stereo.multiview.visibility.judging import CLEAR_LOG_ODDS
 from hyperspy_stereo.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
@@ -160,20 +163,33 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     is_depthless = lacks_depth(network)
     offsets = measure_offsets(network)
     measured = measured_verdicts(network)
+    roles = line_roles(network)
+    original = series._original_probability
     for number, stretch in enumerate(stretches):
-        segments[number] = replace(segments[number], junctions=junctions[stretch.points[[0, -1]]])
-        if is_depthless[stretch.points[0]]:  # a fit would make a depth up
-            own = stretch.points
-            verdicts = measured[network.line_index[own[0]]]
-            segments[number] = replace(
-                segments[number],
-                points=points[own],
-                sigma=network.sigma[own] * posed.pixel_size / network.pixel_size,
-                confidence=float(network.confidence[own].mean()),
-                offsets=offsets[own],
-                trust=np.isin(verdicts, SHOWN + EXTINCT).astype(float),
+        own, line = stretch.points, network.line_index[stretch.points[0]]
+        segment = replace(segments[number], junctions=junctions[own[[0, -1]]])
+        unfitted = replace(
+            segment,
+            points=points[own],
+            sigma=network.sigma[own] * posed.pixel_size / network.pixel_size,
+            confidence=float(network.confidence[own].mean()),
+        )
+        is_shown, is_extinct = np.isin(measured[line], SHOWN), np.isin(measured[line], EXTINCT)
+        if is_depthless[own[0]]:  # a fit would make a depth up
+            segment = replace(unfitted, offsets=offsets[own], trust=1.0 * (is_shown | is_extinct))
+        elif roles[line] in LOOPS:  # its ring knows it better than its ridges do
+            margins = CLEAR_LOG_ODDS * (1.0 * is_shown - is_extinct)
+            segment = replace(
+                unfitted,
+                probability=(series.probability if original is None else original)[own[0]],
+                burgers=np.full(3, np.nan),
+                role=Role(roles[line]),
+                margins=np.where(measured[line] == Verdict.OUTSIDE, np.nan, margins),
             )
-    result = assemble_on_images(network, segments, named.candidates, posed, series.prediction)
+        segments[number] = segment
+    result = assemble_on_images(
+        network, segments, named.candidates, posed, series.prediction, series._findings
+    )
     return _hand_on_decisions(network, result, stretches)
 
 

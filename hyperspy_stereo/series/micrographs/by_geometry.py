@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.prediction import Prediction
 from hyperspy_stereo.multiview.cameras import beam_directions
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.junctions.joining import join_lines
@@ -27,11 +28,13 @@ from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
     note_microscope,
     select_images,
 )
+from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -39,7 +42,6 @@ STAGE = "Checking the lines"
 # Relative standard deviations. The thickness is the less certain, the fewer lines span the foil.
 MIN_THICKNESS_ERROR = 0.08
 THICKNESS_ERROR_OF_ONE_LINE = 0.7
-LENGTH_ERROR = 0.16
 MIN_COVERAGE = 0.5  # fraction of the detected curves, below which a result warns
 TWIN_WARNING = (
     "The notes fit the crystal and its twin about the zone axis alike, so that the indices of "
@@ -55,6 +57,7 @@ def finish_geometry(
     crystal: Crystal,
     record: dict[str, Any],
     includes_depthless: bool = False,
+    device: str | None = None,
 ) -> DislocationNetwork:
     """Check a geometry, name its vectors, and return its network; the rest is of all images."""
     if not geometry.lines:
@@ -71,30 +74,36 @@ def finish_geometry(
     name = partial(name_vectors, foils=placed.foils, modes=modes, crystal_to_foil=to_foil)
     posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
 
+    survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, device)
+
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
         "min_probability": MIN_PROBABILITY,
         **select_images(record, geometry.images, geometry.notes_of),
         **describe_reflections(placed.foils, beam_directions(geometry.cameras)),
-        "coverage": geometry.coverage,
+        "coverage": survey.geometry.coverage,
         "thickness_error_nm": np.hypot(MIN_THICKNESS_ERROR, of_few_lines)
         * posed.measure_thickness(),
-        "length_error": LENGTH_ERROR,
     }
 
     def build_network() -> DislocationNetwork:
-        joined, named, junctions = join_lines(geometry, name)
+        joined, named, junctions = join_lines(survey.geometry, name)
         return network_of_geometry(
-            joined, named, posed, images, record, junctions, includes_depthless
+            joined, named, posed, images, record, junctions, includes_depthless, survey
         )
 
-    check = partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses)
+    def check() -> Prediction:
+        is_mirrored = placed.contradicts_holder
+        return check_by_prediction(geometry, is_mirrored, has_known_poses, survey.geometry)
+
     steps: list[Callable[[], Any]] = [build_network, check]
     network, prediction = in_threads(operator.call, steps)
     add_prediction(network, posed, prediction)
+    note_found_length(network, includes_depthless)
     note_microscope(network)
     warn_of_foreign_lines(network)
-    _warn_of_doubts(geometry, placed)
+    warn_of_findings(network)
+    _warn_of_doubts(survey.geometry, placed)
     return network
 
 

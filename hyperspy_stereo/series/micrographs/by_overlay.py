@@ -27,11 +27,13 @@ from hyperspy_stereo.multiview.result.of_geometry import (
     make_template,
     pose_images,
 )
+from hyperspy_stereo.multiview.result.of_survey import place_findings
 from hyperspy_stereo.multiview.result.of_tracks import list_depthless_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
+from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -59,23 +61,32 @@ def reconstruct_planar(
         geometry = lay_out_views(detected, recorded.notes.names, groups)
         bar.begin(STAGES[2])
         posed = _pose_with_notes(geometry, recorded, crystal)
-        segments = list_depthless_segments(geometry, posed, len(candidates))
+        survey = survey_specimen(
+            geometry, crystal, [None] * len(posed.images), None, record, device
+        )
+        segments = list_depthless_segments(
+            survey.geometry, posed, len(candidates), survey.flat_loops
+        )
         if not segments:
             raise ValueError(
-                "No line is found. Check mode, and that the images or their roi show dislocations."
+                "No line is found. Check mode, and that the images or their roi show dislocations. "
+                "keep_look_alikes=True keeps lines that look like fringes, curtains or particles."
             )
 
         notes = recorded.notes.select(geometry.images)
         record = select_images(record | {"reindexed": []}, geometry.images, geometry.images)
         record = {"min_probability": MIN_PROBABILITY} | record | _describe_notes(notes, crystal)
-        record["depth_advice"] = _advise_tilt(geometry, record["g"])
+        record["depth_advice"] = _advise_tilt(survey.geometry, record["g"])
         template = make_template(posed, [recorded.images[n] for n in geometry.images], record)
         template = template.replaced(units="nm" if recorded.is_calibrated else "px")
         # The axes are in their standard setting: they only serve to name and to measure vectors.
         template.crystal_frame = CrystalFrame(crystal.name, crystal.direct, crystal.hexagonal)
-        network = drop_unseen_lines(assemble_on_images(template, segments, candidates, posed, None))
+        findings = place_findings(survey.findings + survey.curves_aside, posed)
+        network = assemble_on_images(template, segments, candidates, posed, None, findings)
+        network = drop_unseen_lines(network)
     note_microscope(network)
     warn_of_foreign_lines(network)
+    warn_of_findings(network)
     _warn_of_hidden_vectors(notes.g, candidates, template.crystal_frame)
     return network
 

@@ -58,6 +58,7 @@ def reconstruct_images(
     thickness: float | None = None,
     refine: bool | None = None,
     includes_depthless: bool = False,
+    keeps_look_alikes: bool = False,
 ) -> DislocationNetwork:
     """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
     if refine:
@@ -68,6 +69,8 @@ def reconstruct_images(
     record = describe_images(recorded, crystal)
     if min_probability is not None:
         record["min_probability"] = min_probability
+    if keeps_look_alikes:
+        record["keeps_look_alikes"] = True
 
     if recorded.is_planar:
         _refuse_refining(by_overlay.OBSTACLE if refine else "")
@@ -209,6 +212,7 @@ class _Job:
             self.crystal,
             record,
             self.includes_depthless,
+            self.device,
         )
 
     def refine(self) -> DislocationNetwork:

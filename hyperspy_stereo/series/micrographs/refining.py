@@ -33,7 +33,14 @@ from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import WarningLog, set_warnings, warnings_of
 
 # Entries of the record that the fit ends.
-OF_GEOMETRY = ("why_unrefined", "working_pixel_nm", "length_without_depth_px")
+OF_GEOMETRY = (
+    "why_unrefined",
+    "working_pixel_nm",
+    "length_without_depth_px",
+    "keeps_look_alikes",
+    "found_fraction",
+    "why_no_interval",
+)
 
 
 @one_blas_thread()

@@ -9,6 +9,7 @@ import numpy as np
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import RendererAgg
+from matplotlib.collections import LineCollection
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
@@ -41,6 +42,8 @@ class ImagePane(EditorCanvas):
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
         (self._rings,) = self.ax.plot([], [], "o", mfc="none", mec=OKABE_ITO["sky"])
         (self.guide,) = self.ax.plot([], [], "--", color=OKABE_ITO["green"], lw=1.6)
+        self._set_aside = LineCollection([], color=OKABE_ITO["purple"], lw=1.6)
+        self.ax.add_collection(self._set_aside, autolim=False)
         self._network = lines
         self._is_dotted = np.zeros(0, bool)
         self._notes = _Layer(self._annotate)
@@ -104,6 +107,12 @@ class ImagePane(EditorCanvas):
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
         self.guide.set_data([], [])
         self._redraw()
+
+    def show_set_aside(self, paths: list[np.ndarray]) -> None:
+        """Show the paths (n, 2) of lines that can be brought back."""
+        if paths or len(self._set_aside.get_segments()):
+            self._set_aside.set_segments(paths)
+            self._redraw()
 
     def show_guide(self, ends: np.ndarray) -> None:
         """Show the straight line (2, 2) on which the next click belongs."""

@@ -14,9 +14,11 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.joint_fit.result.new_lines import judge_new_lines
 from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network, find_new_lines
-from hyperspy_stereo.light_field.by_hand.picking import point_at
+from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar, require_depths
+from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
@@ -31,6 +33,7 @@ from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
+from hyperspy_stereo.series.by_hand.restoring import forget_finding, list_restorable
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
@@ -57,6 +60,7 @@ TOOLS = {
         "Click where a line begins and where it ends: it follows the line in the image.", 2
     ),
     "delete": Tool("Click a false line.", 1),
+    "restore": Tool("Click a purple line that was set aside, if it is a dislocation.", 1),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
     "overrule": Tool("Click a crop of the selected line.", 1),
@@ -221,6 +225,29 @@ class Inspector(Editor):
         """Delete the line at a position."""
         return self._corrected("delete", partial(corrections.delete_line, self._seen), at)
 
+    def restore(self, at: ArrayLike) -> Inspector:
+        """Bring back the line at a position that a series of images has set aside.
+
+        ``plot_scans(set_aside=True)`` shows these lines. With tilts, ``refine()`` then finds its
+        Burgers vector.
+        """
+        position, restorable = checked_position(at), self._restorable
+        distances = [
+            np.hypot(*(trace.points[:, :2] - position[:2]).T).min() for _, trace in restorable
+        ]
+        if min(distances, default=np.inf) > RADIUS_PX * self._seen.view_geometry.scan_step:
+            raise nothing_near(self._seen, "line that was set aside", position)
+        finding, trace = restorable[int(np.argmin(distances))]
+        change = Change({self.lines.n_lines: trace})
+        return self._corrected("restore", lambda _: change, position, restored=finding)
+
+    @property
+    def _restorable(self) -> list[tuple[Finding, Trace]]:
+        """What is set aside in the inspected image, in its frame."""
+        if self._other_scan is None:
+            return []
+        return list_restorable(self.lines, self._scan_index, self._other_scan.pose)
+
     def drag(self, at: ArrayLike, to: ArrayLike) -> Inspector:
         """Move the point at a position to the depth of another, and its neighbours with it."""
         require_depths(self.lines, "drag()")
@@ -308,7 +335,11 @@ class Inspector(Editor):
         return self._scan.refine(self.lines, self._foil, show_progressbar)
 
     def _corrected(
-        self, tool: str, correct: Callable[..., Change], *positions: ArrayLike
+        self,
+        tool: str,
+        correct: Callable[..., Change],
+        *positions: ArrayLike,
+        restored: Finding | None = None,
     ) -> Inspector:
         """Apply a correction at some positions, and select the line that it has changed."""
         checked = [checked_position(position) for position in positions]
@@ -320,18 +351,24 @@ class Inspector(Editor):
         by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
         warn_of_lost_vectors(self.lines, change)
         log.added_to(lines, "edit")
+        if restored is not None:
+            forget_finding(lines, restored)
         if by_hand is not None and lines.burgers is not None:
             if tool != "drag":
-                self._follow_depthless(lines, change)
+                self._follow_depthless(lines, change, restored)
             judge_new_lines(lines)
             lines = overruling.with_verdicts(lines, by_hand)
         self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
 
-    def _follow_depthless(self, lines: DislocationNetwork, change: Change) -> None:
+    def _follow_depthless(
+        self, lines: DislocationNetwork, change: Change, restored: Finding | None
+    ) -> None:
         """Find in all images what a change has made of lines without depths."""
         depthless = np.flatnonzero(find_depthless_lines(self.lines))
-        is_concerned = is_planar(lines) or np.isin(list(change.traces), depthless).any()
+        is_of_one_image = restored is not None and restored.image != ALL_IMAGES
+        is_redrawn = np.isin(list(change.traces), depthless).any()
+        is_concerned = is_planar(lines) or is_redrawn or is_of_one_image
         if is_concerned and (changed := find_new_lines(self.lines, lines)):
             follow_changed_lines(lines, changed, self._scan_index, self._follower)
 

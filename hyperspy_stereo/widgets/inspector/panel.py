@@ -14,6 +14,7 @@ from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
@@ -41,7 +42,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
-CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
+CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete", "restore")
+TOOLS_PX = 490  # width of the buttons of up to eight tools
 REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers vector."
 SELECT_HINT = (
     "Click a line in the image, the table or 3D. In the section, drag it to another depth."
@@ -60,7 +62,7 @@ STYLE = """
 .stereo-pane :is(.jupyter-matplotlib, .jupyter-matplotlib-canvas-div) { margin: 0; }
 .stereo-compact { --jp-widgets-inline-height: 22px; --jp-widgets-font-size: 12px; flex: none; }
 .stereo-compact { --jp-widgets-margin: 1px 2px; }
-.stereo-compact button { padding: 0; }
+.stereo-compact button, .stereo-tools .widget-toggle-button { padding: 0; }
 .stereo-compact .widget-checkbox input[type='checkbox'] { margin-right: 4px; }
 """
 
@@ -132,13 +134,15 @@ class Panel:
     def _tool_bar(self) -> widgets.HBox:
         inspector = self._inspector
         self._hints |= {name: inspector._tools[name].hint for name in CLICK_TOOLS}
+        if not list_set_aside(inspector._start):
+            del self._hints["restore"]
         if len(inspector._scan_indices) > 1 and self._has_depths:
             self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
         self.tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in self._hints],
             tooltips=list(self._hints.values()),
-            style={"button_width": "66px"},
-        )
+            style={"button_width": f"{min(TOOLS_PX // len(self._hints) - 4, 66)}px"},
+        ).add_class("stereo-tools")
         self.tool.observe(self._chosen, "value")
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
         why_not = NOT_BY_CONTRAST if is_by_parallax(inspector.lines) else inspector._why_not_refined
@@ -168,6 +172,7 @@ class Panel:
         if number is not None and number != self._marked:
             self.image.bring_into_view(number)
         self._clicks = []
+        self._show_set_aside()
         self.table.mark(number)
         self.image.mark(number, [])
         if self._has_depths and (not keeps_section or previous is not self._panes):
@@ -216,6 +221,11 @@ class Panel:
         self.image.show_lines(lines, is_unseen, open_points)
         depths = np.where(lacks_depth(network), np.nan, lines.points[:, 2])
         self.table.show(network, depths, self._has_jump, g_dot_b)
+
+    def _show_set_aside(self) -> None:
+        """Show the lines that can be brought back, while that tool is chosen."""
+        restorable = self._inspector._restorable if self.tool.value == "restore" else []
+        self.image.show_set_aside([trace.points[:, :2] / self._step for _, trace in restorable])
 
     def _show_difference(self) -> None:
         """Show the difference in place of the image while its box is ticked."""
@@ -268,6 +278,7 @@ class Panel:
 
     def _chosen(self, _: Any) -> None:
         self._clicks, self._sighting = [], None
+        self._show_set_aside()
         self.image.mark(self._inspector.selected, [])
         self.status.value = self._hints[self.tool.value]
 
@@ -327,7 +338,7 @@ class Panel:
             self._select_at(position)
         elif tool == "depth":
             self._sight(position)
-        elif tool == "draw" or (tool == "extend" and self._clicks):
+        elif tool in ("draw", "restore") or (tool == "extend" and self._clicks):
             self._clicked(position)
         else:
             self._clicked(self._on_selected_line(position, is_end=tool in ("join", "extend")))

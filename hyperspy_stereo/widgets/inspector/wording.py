@@ -10,6 +10,7 @@ from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
 from hyperspy_stereo.light_field.by_hand.change import find_new_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.findings import Role
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
@@ -20,12 +21,18 @@ from hyperspy_stereo.widgets.edit_file import Edit
 
 MAX_LISTED_VECTORS = 3
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
+WHY_NO_VECTOR = {
+    NONE_FITS: "no candidate for b fits",
+    Role.PARTIAL.label: "it bounds a fault, so b is that of a partial",
+    Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is another",
+}
 PAST_TENSE = {
     "cut": "Cut",
     "join": "Joined",
     "extend": "Extended",
     "draw": "Drew",
     "delete": "Deleted",
+    "restore": "Brought back",
     "drag": "Moved",
 }
 
@@ -74,8 +81,8 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
         return f"b = {row.burgers}, {CHOSEN_BY[choice]}"
     if row.has_vector:
         return f"b = {row.burgers}" + (f" ({row.probability:.0%})" if row.probability else "")
-    if row.burgers == NONE_FITS:
-        return "no candidate for b fits"
+    if row.burgers in WHY_NO_VECTOR:
+        return WHY_NO_VECTOR[row.burgers]
     if series.probability[point].any() or any(entry.marks for entry in row.entries):
         of_class = f", of the class {escape(row.answer.vector_class)}"
         return "b is undecided" + (of_class if row.answer.vector_class else "")

@@ -1,0 +1,171 @@
+"""Sets aside the stretches of lines that are no dislocations, or that belong to a fitted loop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+import numpy as np
+from scipy import ndimage
+from scipy.stats import median_abs_deviation
+
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.lines.detection.features import Features
+from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding, Kind
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.sightings import sight_lines
+from hyperspy_stereo.multiview.views.line_view import LineView
+
+EXPLAINED = 0  # in place of the `Kind` of a stretch that is on record elsewhere
+MAX_LOG_ODDS = 5.0  # of a pixel in one view
+# Log odds of a look-alike, from which a point speaks for setting its stretch aside:
+MIN_DOUBT_IN_SPACE = -0.8
+MIN_DOUBT_IN_IMAGE = 1.0
+CUT_COST = 5.0  # in log odds of points, which are 3 px apart
+UNMATCHED_WEIGHT = 0.03  # of a view that does not show a point
+# Log odds on a known path, and on a particle; a line that only crosses either is not cut.
+PATH_DOUBT = 3.0
+PARTICLE_DOUBT = 1.2
+PATH_RADIUS_PX = 3  # around a path, within which a ridge is its image
+MAX_PARTICLE_PX = 20  # across a stretch
+MIN_SEAM_SIGMAS = 3.0  # over the other rows or columns, in each part of every image
+N_SEAM_PARTS = 3
+SEAM_RADIUS_PX = 2
+
+
+@dataclass(frozen=True, eq=False)
+class Suspicion:
+    """For each pixel of a view the log odds `doubt` against a dislocation, and its `kind`."""
+
+    doubt: np.ndarray
+    kind: np.ndarray
+
+    @classmethod
+    def of_features(cls, features: Features, is_seam: np.ndarray) -> Suspicion:
+        """Combine the doubts of the U-Net with a mask of seams."""
+        by_network = cls(features.doubt.clip(-MAX_LOG_ODDS, MAX_LOG_ODDS), features.origin)
+        return by_network._with_mask(is_seam, Kind.SEAM, MAX_LOG_ODDS)
+
+    @classmethod
+    def none(cls, shape: tuple[int, ...]) -> Suspicion:
+        """Return the suspicion of one who takes every line for a dislocation."""
+        return cls(np.full(shape, -MAX_LOG_ODDS, np.float16), np.zeros(shape, np.uint8))
+
+    def with_paths(self, paths: Sequence[np.ndarray], kind: int) -> Suspicion:
+        """Return the suspicion once some paths (n, 2) are known to be of a kind, or `EXPLAINED`."""
+        if not paths:
+            return self
+        pixels = np.rint(np.vstack([evenly(path, 1.0) for path in paths])).astype(int)
+        x, y = pixels[((pixels >= 0) & (pixels < self.kind.shape[::-1])).all(axis=1)].T
+        mask = np.zeros(self.kind.shape, bool)
+        mask[y, x] = True
+        mask = ndimage.maximum_filter(mask, 2 * PATH_RADIUS_PX + 1)
+        return self._with_mask(mask, kind, PATH_DOUBT if kind == EXPLAINED else PARTICLE_DOUBT)
+
+    def _with_mask(self, mask: np.ndarray, kind: int, min_doubt: float) -> Suspicion:
+        doubt = np.where(mask, np.maximum(self.doubt, min_doubt), self.doubt)
+        return Suspicion(doubt, np.where(mask, np.uint8(kind), self.kind))
+
+
+def sort_lines(
+    geometry: Geometry, suspicions: Sequence[Suspicion]
+) -> tuple[Geometry, list[Finding]]:
+    """Return the geometry of the lines that the views do not refute, and the others in its foil."""
+    if not geometry.lines:
+        return geometry, []
+    lines = Polylines(geometry.lines)
+    sightings = sight_lines(lines, geometry.views, geometry.cameras)
+    shifts = (sightings.offsets * (sightings.matches > UNMATCHED_WEIGHT))[..., None]
+    crests = sightings.positions + shifts * sightings.normals
+    pairs = list(zip(suspicions, crests, strict=True))
+    doubts = np.array([nearest_values(each.doubt, xy) for each, xy in pairs], float)
+    kinds = np.array([nearest_values(each.kind, xy) for each, xy in pairs])
+    weights = sightings.is_inside * (sightings.matches + UNMATCHED_WEIGHT)
+    doubt = np.sum(weights * doubts, axis=0) / (weights.sum(axis=0) + 1e-9)
+
+    is_aside = _choose_stretches(lines, doubt - MIN_DOUBT_IN_SPACE)
+    sigmas = np.concatenate(geometry.sigmas)
+    aside = [
+        Finding(lines.points[run], kind, float(np.median(sigmas[run])), ALL_IMAGES)
+        for run, kind in _name_stretches(lines, is_aside, kinds, weights * (doubts + MAX_LOG_ODDS))
+    ]
+    runs = lines.stretches(~is_aside)
+    is_shown = np.hstack(geometry.is_shown)
+    kept = replace(
+        geometry,
+        lines=[lines.points[run] for run in runs],
+        sigmas=[sigmas[run] for run in runs],
+        confidence=geometry.confidence[[lines.line[run[0]] for run in runs]],
+        is_shown=[is_shown[:, run] for run in runs],
+    )
+    return kept, aside
+
+
+def sort_curves(
+    view: LineView, suspicion: Suspicion
+) -> tuple[LineView, list[tuple[np.ndarray, Kind]]]:
+    """Return a view with the curves that it does not refute, and the others with their kind."""
+    if not view.curves:
+        return view, []
+    curves = Polylines(view.curves)
+    doubt = nearest_values(suspicion.doubt, curves.points).astype(float)
+    kinds = nearest_values(suspicion.kind, curves.points)
+    is_aside = _choose_stretches(curves, doubt - MIN_DOUBT_IN_IMAGE)
+    named = _name_stretches(curves, is_aside, kinds[None], doubt[None] + MAX_LOG_ODDS)
+    kept = [curves.points[run] for run in curves.stretches(~is_aside)]
+    return view.with_curves(kept), [(curves.points[run], kind) for run, kind in named]
+
+
+def find_seams(views: Sequence[LineView]) -> list[np.ndarray]:
+    """Return masks of the rows and columns of the camera that are a line in every view."""
+    masks = [np.zeros(view.image.shape, bool) for view in views]
+    for axis in (0, 1):
+        of_camera = [round(view.corner[axis]) + np.arange(view.size[axis] + 1) for view in views]
+        sigmas = np.zeros((len(views), max(indices[-1] for indices in of_camera) + 1))
+        for row, view, indices in zip(sigmas, views, of_camera, strict=True):
+            row[indices] = _measure_straight_ridges(np.moveaxis(view.image, axis, 0))
+        is_seam = sigmas.min(axis=0) > MIN_SEAM_SIGMAS
+        is_seam = ndimage.binary_dilation(is_seam, iterations=SEAM_RADIUS_PX)
+        for mask, indices in zip(masks, of_camera, strict=True):
+            mask |= np.expand_dims(is_seam[indices], axis)
+    return masks
+
+
+def _measure_straight_ridges(image: np.ndarray) -> np.ndarray:
+    """Return by how many sigmas each column is a bright line, in the part where it is faintest."""
+    ridges = -ndimage.gaussian_filter1d(image, SEAM_RADIUS_PX, axis=1, order=2)
+    medians = np.array([np.median(part, axis=0) for part in np.array_split(ridges, N_SEAM_PARTS)])
+    medians -= np.median(medians)
+    return medians.min(axis=0) / (median_abs_deviation(medians, None, scale="normal") + 1e-9)
+
+
+def _choose_stretches(lines: Polylines, log_odds: np.ndarray) -> np.ndarray:
+    """Return which points (N,) are set aside, by Viterbi's method with a cost for each cut."""
+    is_aside = np.zeros(len(log_odds), bool)
+    for indices in lines.split(np.arange(len(log_odds))):
+        leads = []  # of the best way that ends aside, over the best one that does not
+        lead = 0.0
+        for value in log_odds[indices].tolist():
+            lead = min(max(lead, -CUT_COST), CUT_COST) + value
+            leads.append(lead)
+        state = lead > 0
+        for index, lead in zip(indices[::-1], leads[::-1], strict=True):
+            if abs(lead) > CUT_COST:
+                state = lead > 0
+            is_aside[index] = state
+    return is_aside
+
+
+def _name_stretches(
+    lines: Polylines, is_aside: np.ndarray, kinds: np.ndarray, weights: np.ndarray
+) -> Iterator[tuple[np.ndarray, Kind]]:
+    """Yield each stretch that is not `EXPLAINED` with its kind, by a vote of the views (S, N)."""
+    for run in lines.stretches(is_aside):
+        kind = int(np.bincount(kinds[:, run].ravel(), weights[:, run].ravel()).argmax())
+        extent = np.linalg.norm(np.ptp(lines.points[run, :2], axis=0))
+        if kind == Kind.PARTICLE and extent > MAX_PARTICLE_PX:  # as grainy fringes are
+            kind = Kind.FRINGE
+        if kind != EXPLAINED:
+            yield run, Kind(kind)

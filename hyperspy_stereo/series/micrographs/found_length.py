@@ -1,0 +1,63 @@
+"""How much of the true length a network from parallax has, for the interval of its density."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hyperspy_stereo.geometry.polyline import point_lengths
+from hyperspy_stereo.lines.density import visible_fraction_of
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.findings import (
+    LOOPS,
+    Kind,
+    line_roles,
+    list_sheets,
+    measure_fraction_aside,
+)
+from hyperspy_stereo.lines.series.record import series_of, series_record
+
+# From the development specimens. Where curves stay unexplained, more are not even detected.
+BALANCED_COVERAGE = 0.955  # at which false and missing length cancel
+COVERAGE_EXPONENT = 3.0
+FOUND_LOOP_FRACTION = 0.5  # of the length of all loops
+# Relative standard deviations of the length:
+MIN_ERROR = 0.16
+CORRECTION_ERROR = 0.4  # of the logarithm of the correction
+ASIDE_ERROR = 0.4  # of the fraction that was set aside, as like lines may be kept
+# Beyond these, the interval is withheld:
+MIN_COVERAGE = 0.7
+MAX_FRACTION_ASIDE = 0.5
+
+
+def note_found_length(network: DislocationNetwork, includes_depthless: bool) -> None:
+    """Record the found fraction of all lines and its error, or why these are not known."""
+    record = series_record(network)
+    coverage = 1.0 if includes_depthless else record["coverage"]
+    fraction_aside = measure_fraction_aside(network)
+    is_loop = np.isin(line_roles(network), LOOPS)[network.line_index]
+    in_loops = np.average(is_loop, weights=point_lengths(network.points, network.line_index))
+    traced = min(coverage / BALANCED_COVERAGE, 1.0) ** COVERAGE_EXPONENT
+    traced /= 1 + in_loops * (1 / FOUND_LOOP_FRACTION - 1)
+    errors = MIN_ERROR, CORRECTION_ERROR * np.log(traced), ASIDE_ERROR * fraction_aside
+    record = record | {"length_error": float(np.linalg.norm(errors))}
+
+    if reason := _explain_withholding(network, coverage, fraction_aside):
+        record["why_no_interval"] = reason
+    elif visible := visible_fraction_of(network):
+        record["found_fraction"] = float(visible * traced)
+    network.note(Series=record)
+
+
+def _explain_withholding(
+    network: DislocationNetwork, coverage: float, fraction_aside: float
+) -> str:
+    prediction = series_of(network, "density_of_all_lines").prediction
+    if prediction is not None and prediction.passed is False:
+        return "the check by prediction fails"
+    if any(sheet.kind == Kind.BOUNDARY for sheet in list_sheets(network)):
+        return "a boundary crosses the field"
+    if fraction_aside > MAX_FRACTION_ASIDE:
+        return f"{fraction_aside:.0%} of the traced length is set aside"
+    if coverage < MIN_COVERAGE:
+        return f"the network has only {coverage:.0%} of the lines in the images"
+    return ""

@@ -1,0 +1,93 @@
+"""Loops, faults and look-alikes in the posed images of a series, and the warnings of them."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.findings import (
+    Kind,
+    Role,
+    line_roles,
+    measure_fraction_aside,
+    measure_set_aside,
+)
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.result.of_tracks import follow_in_foil
+from hyperspy_stereo.multiview.specimen.habits import Habits
+from hyperspy_stereo.multiview.specimen.survey import (
+    Survey,
+    list_fault_normals,
+    read_views,
+    survey_views,
+)
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
+HOW_TO_SEE = (
+    "plot_scans(set_aside=True) shows them. To bring lines back, use Restore in inspect(), or give "
+    "keep_look_alikes=True."
+)
+
+
+def survey_specimen(
+    geometry: Geometry,
+    crystal: Crystal,
+    foils: Sequence[FoilOrientation | None],
+    crystal_to_foil: np.ndarray | None,
+    record: dict[str, Any],
+    device: str | None,
+) -> Survey:
+    """Return what posed views show; the `record` says whether look-alikes are kept."""
+    follower = None
+    if not geometry.has_tilts:
+        follower = follow_in_foil(geometry.views, geometry.cameras, geometry.faces)
+    survey = partial(
+        survey_views,
+        geometry,
+        read_views(geometry, device),
+        Habits.of_crystal(foils, crystal_to_foil),
+        list_fault_normals(crystal, crystal_to_foil),
+        follower=follower,
+    )
+    result = survey(keeps_look_alikes=record.get("keeps_look_alikes", False))
+    if geometry.lines and not (result.geometry.lines or result.rings):
+        warnings.warn(
+            "All traced lines look like curtains, fringes or particles. They are kept so that you "
+            "can see them in plot_scans(), but they are probably no dislocations.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+        return survey(keeps_look_alikes=True)
+    return result
+
+
+def warn_of_findings(network: DislocationNetwork) -> None:
+    """Warn of much that was set aside, of a seam, and of the choice between two grains."""
+    fraction = measure_fraction_aside(network)
+    messages = []
+    if fraction > MAX_QUIET_FRACTION:
+        messages.append(
+            f"{fraction:.0%} of the traced length looks like curtains, fringes or particles, and "
+            f"is set aside. Some may remain, and true lines among them may be lost. {HOW_TO_SEE}"
+        )
+    if Kind.SEAM in measure_set_aside(network):
+        messages.append(
+            "Some rows or columns are a line at the same place in all images. They are taken for "
+            f"seams of the camera, and are set aside. {HOW_TO_SEE}"
+        )
+    if n_beyond := np.count_nonzero(line_roles(network) == Role.OTHER_GRAIN):
+        messages.append(
+            f"A boundary crosses the field. The grain with more lines is taken for that of your "
+            f"reflections, and the {n_beyond} lines in or beyond the boundary get no vector. To "
+            "choose the grain, and for its density, give its outline as roi."
+        )
+    for message in messages:
+        warnings.warn(message, ImageQualityWarning, stacklevel=4)

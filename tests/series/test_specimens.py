@@ -1,0 +1,103 @@
+"""Whole jobs on specimens that have loops, faults or a seam beside their lines."""
+
+import warnings
+
+import numpy as np
+import pytest
+
+from benchmarks.fields.ground import Plan, load_field
+from benchmarks.fields.scores import score_field
+from benchmarks.scans.image_ground import save_area
+from benchmarks.specimens.ground import IRON, STEEL, simulate_specimen
+from benchmarks.specimens.scores import Comparison
+from hyperspy_stereo import load, reconstruct_series
+from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+from tests.series.drawn_figure import G, draw_seamed_panels
+
+pytestmark = pytest.mark.slow
+
+
+def reconstruct_specimen(folder, metal, mode, features):
+    material, route, _ = metal
+    plan = Plan(mode, 2.4, 200, material, route, (110, 130), False)
+    save_area(folder / "area.json", *simulate_specimen(124_900, plan, features))
+    images, given, truths = load_field(folder / "area.json")
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        network = reconstruct_series(images, **given | {"refine": False})
+    return network, images, Comparison(network, truths, score_field(network, truths)["offset"])
+
+
+@pytest.fixture(scope="module")
+def irradiated(tmp_path_factory):
+    return reconstruct_specimen(tmp_path_factory.mktemp("loops"), IRON, "BF-STEM", ("loops",))
+
+
+@pytest.fixture(scope="module")
+def faulted(tmp_path_factory):
+    return reconstruct_specimen(tmp_path_factory.mktemp("faults"), STEEL, "BF-TEM", ("faults",))
+
+
+def test_loops_are_closed_and_counted_by_class(irradiated):
+    network, _, comparison = irradiated
+    counts, _ = comparison.count_loops()
+    assert counts["large found"] + counts["small found"] > (counts["large"] + counts["small"]) / 3
+    assert counts["false"] < counts["reported"] / 3
+
+    loops = network.small_loops()
+    assert loops.classes["loops"].sum() == len(loops) == len(loops.table)
+    assert loops.classes["number_density"].sum() == pytest.approx(loops.number_density[0])
+    assert sum(bars.datavalues.sum() for bars in network.plot_loops().containers) == len(loops)
+
+
+def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
+    network, _, comparison = faulted
+    assert comparison.count_sheets()["faults found"] >= 1
+    assert "fault" in set(network.fault_table()["kind"])
+    is_partial = (network.contrast_table()["kind"] == "partial").to_numpy()
+    assert is_partial.any()
+    assert np.isnan(network.burgers[is_partial[network.line_index]]).all()
+    assert Kind.FAULT_FRINGE in {each.kind for each in list_set_aside(network)}
+
+
+@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+@pytest.mark.parametrize("specimen", ["irradiated", "faulted"])
+def test_loops_and_faults_are_saved(specimen, suffix, request, tmp_path):
+    network, _, _ = request.getfixturevalue(specimen)
+    network.save(tmp_path / f"network{suffix}")
+    opened = load(tmp_path / f"network{suffix}")
+    np.testing.assert_array_equal(line_roles(opened), line_roles(network))
+    np.testing.assert_allclose(
+        opened.small_loops().diameters, network.small_loops().diameters, 1e-3
+    )
+    np.testing.assert_allclose(opened.fault_table()["area"], network.fault_table()["area"], 1e-3)
+    assert len(list_set_aside(opened)) == len(list_set_aside(network))
+
+
+def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
+    network, images, _ = faulted
+    inspector = network.inspect(images)
+    _, trace = inspector._restorable[0]
+    inspector.restore(trace.points[len(trace.points) // 2, :2])
+    assert inspector.lines.n_lines == network.n_lines + 1
+    assert len(list_set_aside(inspector.lines)) == len(list_set_aside(network)) - 1
+    assert len(list_set_aside(inspector.undo().lines)) == len(list_set_aside(network))
+    with pytest.raises(ValueError, match="line that was set aside"):
+        inspector.restore((-500, -500))
+
+
+def test_the_report_names_what_was_set_aside(faulted, tmp_path):
+    network, _, _ = faulted
+    network.report(tmp_path / "report.html")
+    assert "fringes of faults" in (tmp_path / "report.html").read_text("utf-8")
+
+
+def test_a_seam_of_the_camera_is_set_aside_unless_it_is_wanted():
+    panels = draw_seamed_panels()
+
+    with pytest.warns(ImageQualityWarning, match="seams of the camera"):
+        sorted_out = reconstruct_series(panels, "Fe", g=G, mode="BF-TEM")
+    kept = reconstruct_series(panels, "Fe", g=G, mode="BF-TEM", keep_look_alikes=True)
+    assert sorted_out.total_length < kept.total_length - 20
+    assert not list_set_aside(kept)
