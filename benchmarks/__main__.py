@@ -58,6 +58,7 @@ SUBJECTS = {
         "junctions",
         "demo-field",
     ],
+    "specimens": ["accuracy", "measured-loops", "rings", "training"],
     "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],
@@ -69,6 +70,7 @@ SMALL_SAMPLE = {
     "lines": ["--scenes", "4"],
     "scans": ["development", "--scenes", "3"],
     "fields": ["--fields", "1"],
+    "specimens": ["--specimens", "1"],
     "particles": ["--parts", "1", "2"],
     "sizes": ["--sides", "512", "1620"],
 }
