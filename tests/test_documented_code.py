@@ -30,7 +30,7 @@ from tests.command.whole_jobs import run_demo_once
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 BEGINNINGS = ("README.md", "getting_started.md")
-AFTER_THE_FIELD = ("metallurgy.md", "inspector.md", "evidence.md")
+AFTER_THE_FIELD = ("metallurgy.md", "inspector.md", "evidence.md", "specimens.md")
 NETWORKS = {}  # by their calls, which several pages share
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
