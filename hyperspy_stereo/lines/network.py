@@ -805,8 +805,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         `kind` is "crossing" if all lines go on with their own vectors and, in a series, without a
         kink. Else it is "Lomer", "Hirth", "glissile", "coplanar" or "<100>", or just "junction" if
-        the crystal has no name for it, or vectors or planes are unsure. A knot of more than four
-        arms in micrographs is "unresolved". `x`, `y`, `z` and `lines`
+        the crystal has no name for it, or vectors or planes are unsure. A doubtful node of
+        micrographs, or a knot of more than four arms, is "unresolved". `x`, `y`, `z` and `lines`
         are those of the figures. The product is the lock, the arm along both glide planes, or the
         longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
         vectors add up, and is missing (``pandas.NA``) unless all are known with their signs.
@@ -851,7 +851,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
             A series calls a node "crossing" if its lines keep their vectors and their directions,
-            and "unresolved" if micrographs show a knot of more than four arms.
+            and "unresolved" if micrographs leave it doubtful, or show more than four arms.
 
         Examples
         --------

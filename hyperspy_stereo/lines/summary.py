@@ -35,7 +35,12 @@ from hyperspy_stereo.lines.series.findings import (
 )
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection
-from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes, find_open_nodes, is_knot
+from hyperspy_stereo.lines.series.nodes import (
+    find_crossings,
+    find_nodes,
+    find_open_nodes,
+    is_unresolved,
+)
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_record
@@ -270,9 +275,10 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         vectors += f", and {n_open} as ±b"
     nodes = [node for node in find_nodes(network) if series.junctions[node.points].any()]
     is_crossing = find_crossings(network)
-    n_knots = sum(is_knot(network, node.n_branches) for node in nodes)
-    nodes = [node for node in nodes if not is_knot(network, node.n_branches)]
-    are_crossings = [is_crossing[node.points[0]] for node in nodes if node.n_branches > 2]
+    arms = {node.points[0]: node.n_branches for node in nodes if node.n_branches > 2}
+    joints = [point for point in arms if not is_crossing[point]]
+    unresolved = [point for point in joints if is_unresolved(network, point, arms[point])]
+    are_crossings = [is_crossing[point] for point in arms if point not in unresolved]
     figures = [
         _describe_reflections(network),
         ("lines with a Burgers vector", vectors),
@@ -288,8 +294,8 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         figures.append(("junctions", f"{are_crossings.count(False)}"))
     else:
         figures.append(("junctions", "not sought without two directions of g"))
-    if n_knots:
-        figures.append(("unresolved knots", f"{n_knots}"))
+    if unresolved:
+        figures.append(("unresolved nodes", f"{len(unresolved)}"))
     if any(are_crossings) or not is_by_geometry(network):
         figures.append(("crossings", f"{are_crossings.count(True)}"))
     if series.is_open is not None:

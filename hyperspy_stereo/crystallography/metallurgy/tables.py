@@ -36,7 +36,7 @@ from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.nodes import UNRESOLVED, can_add_up, is_knot
+from hyperspy_stereo.lines.series.nodes import UNRESOLVED, can_add_up, is_unresolved
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, fitted_pixel_size
 
@@ -106,8 +106,8 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
         do_all_pass = all(end in pieces.partners for end in ends)
         if node in crossings or (do_all_pass and network.series is None):
             kind = CROSSING
-        if is_knot(network, len(ends)):
-            kind, reaction, is_balanced = UNRESOLVED, f"a knot of {len(ends)} arms", None
+        if kind != CROSSING and is_unresolved(network, node, len(ends)):
+            kind, reaction, is_balanced = UNRESOLVED, f"{len(ends)} arms come close", None
         elif do_all_pass:
             verb = " crosses " if kind == CROSSING else " meets "
             passing = [pieces.path_from(end) for end in ends if end < pieces.partners[end]]

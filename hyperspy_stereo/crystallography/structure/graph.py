@@ -13,7 +13,7 @@ from hyperspy_stereo.crystallography.structure.shapes import describe_path, judg
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.nodes import UNRESOLVED, is_knot
+from hyperspy_stereo.lines.series.nodes import UNRESOLVED, is_unresolved
 from hyperspy_stereo.lines.series.record import is_by_geometry
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 
@@ -35,7 +35,7 @@ def network_graph(
     crossings = list_crossings(network, skeleton)
     for point, number in numbers.items():
         degree = len(arms[point])
-        if is_knot(network, degree):
+        if point not in crossings and is_unresolved(network, point, degree):
             kind = UNRESOLVED
         elif degree > 2:
             kind = "crossing" if point in crossings else "junction"

@@ -20,6 +20,7 @@ HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; n
 AXIS_WEIGHTS = np.array([1, 1, 0.3])  # of x, y and z in a direction, as depths are less certain
 MAX_CROSSING_TURN_DEG = 20.0  # nine in ten stretches of fitted lines turn by less
 MAX_RESOLVED_ARMS = 4  # of a junction in micrographs; more belong to several nodes
+MIN_RESOLVED_PROBABILITY = 0.75  # of such a junction; below, about half are false
 UNRESOLVED = "unresolved"
 
 
@@ -69,9 +70,11 @@ def find_nodes(network: DislocationNetwork) -> list[Node]:
     return [Node(points, senses[points]) for points in distinct]
 
 
-def is_knot(network: DislocationNetwork, n_arms: int) -> bool:
-    """Return whether so many arms meet in a node that micrographs do not tell how they join."""
-    return n_arms > MAX_RESOLVED_ARMS and is_by_geometry(network)
+def is_unresolved(network: DislocationNetwork, point: int, n_arms: int) -> bool:
+    """Return whether micrographs leave open if the arms of the node at a point join, or how."""
+    if network.series is None or n_arms <= 2 or not is_by_geometry(network):
+        return False
+    return n_arms > MAX_RESOLVED_ARMS or network.series.junctions[point] < MIN_RESOLVED_PROBABILITY
 
 
 def find_crossings(network: DislocationNetwork) -> np.ndarray:

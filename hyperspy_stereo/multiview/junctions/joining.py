@@ -22,7 +22,7 @@ from hyperspy_stereo.multiview.junctions.sites import Site, find_sites, resolve_
 from hyperspy_stereo.multiview.polylines import MIN_POINTS
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
 
-MIN_JUNCTION_PROBABILITY = 0.7  # so that at most a third of the reported junctions are false
+MIN_JUNCTION_PROBABILITY = 0.55  # from which joining its arms gives more right vectors
 
 
 class JoinedLines(NamedTuple):

@@ -21,8 +21,10 @@ from hyperspy_stereo.multiview.views.line_view import LineView
 EXPLAINED = 0  # in place of the `Kind` of a stretch that is on record elsewhere
 MAX_LOG_ODDS = 5.0  # of a pixel in one view
 # Log odds of a look-alike, from which a point speaks for setting its stretch aside:
-MIN_DOUBT_IN_SPACE = -0.8
 MIN_DOUBT_IN_IMAGE = 1.0
+# In space it is the higher, the cleaner a specimen is by the fraction of its doubted length.
+MIN_DOUBTS_IN_SPACE = 1.0, -0.8
+DOUBTED_FRACTIONS = 0.03, 0.08
 CUT_COST = 5.0  # in log odds of points, which are 3 px apart
 UNMATCHED_WEIGHT = 0.03  # of a view that does not show a point
 # Log odds on a known path, and on a particle; a line that only crosses either is not cut.
@@ -85,7 +87,9 @@ def sort_lines(
     weights = sightings.is_inside * (sightings.matches + UNMATCHED_WEIGHT)
     doubt = np.sum(weights * doubts, axis=0) / (weights.sum(axis=0) + 1e-9)
 
-    is_aside = _choose_stretches(lines, doubt - MIN_DOUBT_IN_SPACE)
+    doubted = np.mean(doubt > min(MIN_DOUBTS_IN_SPACE))
+    min_doubt = np.interp(doubted, DOUBTED_FRACTIONS, MIN_DOUBTS_IN_SPACE)
+    is_aside = _choose_stretches(lines, doubt - min_doubt)
     sigmas = np.concatenate(geometry.sigmas)
     aside = [
         Finding(lines.points[run], kind, float(np.median(sigmas[run])), ALL_IMAGES)
