@@ -213,3 +213,16 @@ def test_refining_restores_a_depth_and_keeps_what_was_decided_by_hand(drawn, tmp
     reopened = network.inspect(drawn.signals, tmp_path / "edits.json")
     np.testing.assert_array_equal(reopened.lines.points, editor.lines.points)
     assert reopened.refine().lines.n_lines == 4
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.ImageQualityWarning")
+def test_a_doubtful_junction_is_unresolved(drawn):
+    editor = drawn.network.inspect(drawn.signals)
+    sure = editor.join(drawn.network.lines[3][-1], middle_of(drawn.network, 0)).lines
+    assert "junction" in dict(sure.graph().nodes("kind")).values()
+
+    sure.series.junctions[sure.series.junctions > 0] = 0.6
+    assert "junction" not in dict(sure.graph().nodes("kind")).values()
+    assert sure.junction_table()["kind"].tolist() == ["unresolved"]
+    assert "unresolved nodes: 1" in " ".join(repr(sure).split())

@@ -1,5 +1,6 @@
 """Whole jobs on specimens that have loops, faults or a seam beside their lines."""
 
+import copy
 import warnings
 
 import numpy as np
@@ -11,7 +12,12 @@ from benchmarks.scans.image_ground import save_area
 from benchmarks.specimens.ground import IRON, STEEL, simulate_specimen
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import load, reconstruct_series
+from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.lines.detection.doubting import find_doubted
+from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 from tests.series.drawn_figure import G, draw_seamed_panels
 
@@ -101,3 +107,28 @@ def test_a_seam_of_the_camera_is_set_aside_unless_it_is_wanted():
     kept = reconstruct_series(panels, "Fe", g=G, mode="BF-TEM", keep_look_alikes=True)
     assert sorted_out.total_length < kept.total_length - 20
     assert not list_set_aside(kept)
+
+
+def test_the_interval_allows_for_missed_loops_and_is_withheld_if_much_is_missing(irradiated):
+    network = copy.deepcopy(irradiated[0])
+    estimate, low, high = network.density_of_all_lines
+    assert 1.3 * network.density < estimate and low < estimate < high
+
+    network.note(Series=series_record(network) | {"coverage": 0.4})
+    note_found_length(network, includes_depthless=False)
+    assert np.isnan(network.density_of_all_lines).all()
+    assert "withheld, as the network has only 40%" in " ".join(repr(network).split())
+
+
+@pytest.mark.parametrize("polarity", [1, -1])
+def test_one_image_doubts_the_fringes_of_its_faults(faulted, polarity):
+    network, images, _ = faulted
+    image = polarity * images[0].data
+    line, _ = unet_probability(image)
+    is_doubted = find_doubted(image, line, None)
+
+    def measure_doubted(points):
+        return nearest_values(is_doubted, points[:, :2]).mean()
+
+    fringes = np.vstack([each.points for each in list_set_aside(network)])
+    assert measure_doubted(fringes) > 3 * measure_doubted(network.points_in_scan)
