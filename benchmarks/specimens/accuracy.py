@@ -1,9 +1,11 @@
 """Lines, loops, faults and claims, in whole fields of specimens that are no clean foils.
 
     python -m benchmarks specimens accuracy [--specimens N] [--development] [--keep-look-alikes]
+    python -m benchmarks specimens accuracy --recorded FOLDER --areas NAME ...
 
 The figures of lines are those of `fields.scores`, and the others those of `scores`. A result is
 poor if under 0.7 of its points are right. It is silent if its check passes and nothing warns.
+Of recorded areas, only the lines and the loops are scored.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ from __future__ import annotations
 import argparse
 import warnings
 from collections import Counter, defaultdict
+from pathlib import Path
 
 import hyperspy.api as hs
 import numpy as np
@@ -19,6 +22,7 @@ from benchmarks.fields.accuracy import reconstruct
 from benchmarks.fields.ground import load_field
 from benchmarks.fields.junctions import describe_junctions, score_junctions
 from benchmarks.fields.scores import N_SHARING, TruePoints, format_row, score_field
+from benchmarks.scans.images import recorded_areas
 from benchmarks.scans.series_scores import is_shared
 from benchmarks.specimens.ground import N_SPECIMENS, plan_specimen, specimen_path
 from benchmarks.specimens.scores import Comparison
@@ -26,6 +30,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.warning_classes import warnings_of
 
+NOTES = "crystal", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
 POOR_RIGHT = 0.7
 N_VOLUME_SAMPLES = 20_000
 
@@ -102,14 +107,33 @@ def describe_counts(rows: list[dict]) -> str:
     return "\n".join(texts)
 
 
+def print_recorded(folder: Path, areas: list[str]) -> None:
+    """Print the figures of the lines and the loops of some areas of another program."""
+    for name, _, load in recorded_areas(folder, tuple(range(8))):
+        if name not in areas:
+            continue
+        images, given, truths = load()
+        given = {key: given[key] for key in NOTES} | {"mode": truths[0]["notes"]["mode"]}
+        truths[0].pop("faults", None)
+        row = score_specimen(reconstruct(images, given | {"refine": False})[0], truths)
+        n = row["counts"]
+        loops = (f"{size} {n[f'{size} found']} of {n[size]}" for size in ("large", "small"))
+        print(describe_row(name, [row]), *loops, f"false {n['false']}", sep="  ", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--specimens", type=int, default=N_SPECIMENS, help="only the first ones")
     parser.add_argument("--development", action="store_true", help="not the frozen ones")
     parser.add_argument("--keep-look-alikes", action="store_true")
+    parser.add_argument("--recorded", type=Path, help="score the images in this folder")
+    parser.add_argument("--areas", nargs="+", default=[], help="of that folder")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
+    if options.recorded:
+        print_recorded(options.recorded, options.areas)
+        return
     by_kind = defaultdict(list)
     for number in range(options.specimens):
         path = specimen_path("development" if options.development else "frozen", number)

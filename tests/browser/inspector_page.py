@@ -18,7 +18,7 @@ HINTS = {
     "Extend": "Click the end of a line",
     "Draw": "Click where a line begins",
     "Delete": "Click a false line",
-    "Restore": "Click a purple line",
+    "Restore": "Click a blue line",
 }
 
 

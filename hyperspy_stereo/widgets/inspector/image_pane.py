@@ -42,7 +42,7 @@ class ImagePane(EditorCanvas):
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
         (self._rings,) = self.ax.plot([], [], "o", mfc="none", mec=OKABE_ITO["sky"])
         (self.guide,) = self.ax.plot([], [], "--", color=OKABE_ITO["green"], lw=1.6)
-        self._set_aside = LineCollection([], color=OKABE_ITO["purple"], lw=1.6)
+        self._set_aside = LineCollection([], color=OKABE_ITO["sky"], lw=1.6)
         self.ax.add_collection(self._set_aside, autolim=False)
         self._network = lines
         self._is_dotted = np.zeros(0, bool)

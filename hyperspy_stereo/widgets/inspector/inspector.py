@@ -60,7 +60,7 @@ TOOLS = {
         "Click where a line begins and where it ends: it follows the line in the image.", 2
     ),
     "delete": Tool("Click a false line.", 1),
-    "restore": Tool("Click a purple line that was set aside, if it is a dislocation.", 1),
+    "restore": Tool("Click a blue line that was set aside, if it is a dislocation.", 1),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
     "overrule": Tool("Click a crop of the selected line.", 1),
