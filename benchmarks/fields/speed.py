@@ -1,13 +1,17 @@
 """Time and memory of whole fields: their check, their report, a second core, and a larger area.
 
-    python -m benchmarks fields speed
+    python -m benchmarks fields speed [--against CHECKOUT]
 
 Run it on an idle machine with at least two cores. A small region is reconstructed first, so that
-no compilation is counted.
+no compilation is counted. CHECKOUT is another version of this repository, from 0.7 on.
 """
 
 from __future__ import annotations
 
+import argparse
+import os
+import subprocess
+import sys
 import tempfile
 import time
 import warnings
@@ -28,6 +32,15 @@ from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.series.micrographs import by_geometry
 
 TABLES = ("line_table", "contrast_table", "slip_table", "junction_table", "dislocation_table")
+IN_OTHER_CHECKOUT = """
+import pathlib, sys
+from benchmarks.fields import speed
+images, given, _ = speed.load_field(pathlib.Path(sys.argv[1]))
+given["show_progressbar"] = False
+speed.use_cores(2)
+speed.reconstruct_series([image.isig[:400, :400] for image in images], **given)
+print(speed.time_call(speed.reconstruct_series, images, **given).clock)
+"""
 
 
 class Timed(NamedTuple):
@@ -59,7 +72,18 @@ def describe(network: DislocationNetwork) -> None:
         network.report(Path(folder) / "report.html")
 
 
+def time_checkout(checkout: Path, field: Path) -> float:
+    """Return the seconds that another version takes for a field, on two cores."""
+    command = [sys.executable, "-c", IN_OTHER_CHECKOUT, str(field.resolve())]
+    environment = os.environ | {"PYTHONPATH": str(checkout.resolve())}
+    run = subprocess.run(command, cwd=checkout, env=environment, check=True, capture_output=True)
+    return float(run.stdout.split()[-1])
+
+
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--against", type=Path, help="a checkout to compare with")
+    against = parser.parse_args().against
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
     images, given, truths = load_field(timed_field_path(2))
@@ -68,6 +92,9 @@ def main() -> None:
     two_cores = time_call(reconstruct_series, images, **given)
     print(format_row("2 µm", [score_field(two_cores.result, truths)]))
     print(f"on two cores: {two_cores.clock:.0f} s")
+    if against:
+        ratio = two_cores.clock / time_checkout(against, timed_field_path(2))
+        print(f"against the other checkout: {ratio:.2f} times as long", flush=True)
     roi = hs.roi.RectangularROI(750, 750, 1250, 1250)
     region = time_call(reconstruct_series, images, roi=roi, **given)
     print(f"a roi of 0.5 µm takes {region.clock / two_cores.clock:.2f} of that")
