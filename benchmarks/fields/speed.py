@@ -28,7 +28,7 @@ from benchmarks.fields.ground import load_field, timed_field_path
 from benchmarks.fields.scores import format_row, score_field
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.multiview.validation import check_by_prediction
+from hyperspy_stereo.multiview.validation import predict_folds
 from hyperspy_stereo.series.micrographs import by_geometry
 
 TABLES = ("line_table", "contrast_table", "slip_table", "junction_table", "dislocation_table")
@@ -102,11 +102,11 @@ def main() -> None:
     checks = []
 
     def timed_check(*arguments: Any, **options: Any) -> Any:
-        checks.append(time_call(check_by_prediction, *arguments, **options))
+        checks.append(time_call(predict_folds, *arguments, **options))
         return checks[-1].result
 
     use_cores(1)
-    with mock.patch.object(by_geometry, "check_by_prediction", timed_check):
+    with mock.patch.object(by_geometry, "predict_folds", timed_check):
         one_core = time_call(reconstruct_series, images, **given)
     unchecked = one_core.processor - checks[0].processor
     print(f"on one core: {one_core.processor:.0f} s, and {unchecked:.0f} s without the check")

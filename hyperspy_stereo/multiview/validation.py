@@ -40,7 +40,7 @@ MIN_SAME_DEPTH_PX = 8.0
 SAME_VIEW_DEG = 1.5  # between the beams of two exposures of one view
 
 
-class _Fold(NamedTuple):
+class Fold(NamedTuple):
     """What the lines that were found without some images say.
 
     Each of the `stretches` is the index of a left-out image, with the positions (3, n, 2) of
@@ -57,15 +57,17 @@ def check_by_prediction(
     is_mirrored: bool = False,
     has_known_poses: bool = False,
     kept: Geometry | None = None,
+    folds: list[Fold] | None = None,
 ) -> Prediction:
     """Leave out the images in turn; positions are in working pixels of each image as given.
 
     Poses that are known from elsewhere than the lines, such as the faces' texture, are kept. If
-    some traced lines are no dislocations, `kept` has only the others.
+    some traced lines are no dislocations, `kept` has only the others. The `folds` may have been
+    made before.
     """
     kept = kept or geometry
-    predict = partial(_predict, geometry, has_known_poses)
-    folds = in_threads(predict, _choose_folds(geometry, has_known_poses))
+    if folds is None:
+        folds = predict_folds(geometry, has_known_poses)
     stretches = [stretch for fold in folds for stretch in fold.stretches]
     sizes = np.array([positions.shape[1] for _, positions in stretches], int)
     predicted, seen, flat = np.hstack([np.zeros((3, 0, 2)), *(each for _, each in stretches)])
@@ -85,6 +87,13 @@ def check_by_prediction(
         at_depth=_expect_at_depth(kept) if kept.lines else 0.0,
         axis_error=0.0 if has_known_poses else measure_axis_error(geometry),
     )
+
+
+@one_blas_thread()
+def predict_folds(geometry: Geometry, has_known_poses: bool) -> list[Fold]:
+    """Return what the lines say that are found without each set of images."""
+    predict = partial(_predict, geometry, has_known_poses)
+    return in_threads(predict, _choose_folds(geometry, has_known_poses))
 
 
 def _number_views(geometry: Geometry) -> np.ndarray:
@@ -108,11 +117,11 @@ def _choose_folds(geometry: Geometry, has_known_poses: bool) -> list[np.ndarray]
     return [order[np.isin(firsts[order], distinct[fold::n_folds])] for fold in range(n_folds)]
 
 
-def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) -> _Fold:
+def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) -> Fold:
     views, rotations, groups = geometry.views, geometry.rotations, geometry.groups
     others = np.setdiff1d(np.arange(len(views)), left_out)
     if not has_parallax(rotations[others]):
-        return _Fold([], np.zeros((0, 3)))
+        return Fold([], np.zeros((0, 3)))
     core = others[choose_core(rotations[others], groups[others])]
     core_views = [views[index] for index in core]
     if has_known_poses:
@@ -122,7 +131,7 @@ def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) ->
         bundle = pose_bundle(core_views, rotations[core], groups[core], thicknesses)
     certain = keep_certain(bundle.lines, core_views, bundle.cameras, groups[core], bundle.faces)
     if not certain:
-        return _Fold([], np.zeros((0, 3)))
+        return Fold([], np.zeros((0, 3)))
 
     lines = Polylines(certain)
     beam = beam_directions(bundle.cameras).mean(axis=0)
@@ -138,7 +147,7 @@ def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) ->
             flat_camera = fit_camera(view, flattened, camera, rotation, SEARCH_TOLERANCE_PX)
         compared = _compare(view, lines, camera, flattened, flat_camera)
         stretches += [(index, positions + view.corner) for positions in compared]
-    return _Fold(
+    return Fold(
         stretches, _triangulate(geometry.cameras[core], project(bundle.cameras, lines.points))
     )
 

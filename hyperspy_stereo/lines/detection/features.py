@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import numpy as np
 from scipy import ndimage
-from scipy.special import expit, logsumexp
+from scipy.special import expit
 
 from hyperspy_stereo.image.tiles import in_tiles
 from hyperspy_stereo.lines.detection.network import Network, normalised
@@ -110,9 +110,14 @@ def load_network(device: str) -> Network:
 def decode_outputs(outputs: np.ndarray) -> Features:
     """Return the features for the outputs (channels, H, W) of the U-Net."""
     of_dislocation, of_others = outputs[Origin.DISLOCATION], outputs[1 : len(Origin)]
+    highest = of_others.max(axis=0)
+    origin = np.zeros(highest.shape, np.uint8)
+    for number, logits in enumerate(of_others, start=1):  # faster than argmax across channels
+        origin[logits == highest] = number
+    doubt = highest + np.log(np.exp(of_others - highest).sum(axis=0)) - of_dislocation
     return Features(
-        doubt=(logsumexp(of_others, axis=0) - of_dislocation).astype(np.float16),
-        origin=(1 + of_others.argmax(axis=0)).astype(np.uint8),
+        doubt=doubt.astype(np.float16),
+        origin=origin,
         plane=outputs[PLANE].astype(np.float16),
         loops=_find_ellipses(outputs),
     )

@@ -24,12 +24,14 @@ HIDDEN_LOG_ODDS = -0.7  # of a pixel in all views of a reflection, as g·R may b
 MAX_VANISHED_LOG_ODDS = -3.0  # their mean over a fault; a boundary shows under any reflection
 # Of a patch:
 MIN_AREA_PX = 400
-MIN_HALF_WIDTH_PX = 10
-MIN_MEAN_LOG_ODDS = 1.8
+MIN_WIDTH_PX = 18  # of a square within it; a narrower one may be a bundle of lines
+MIN_MEAN_LOG_ODDS = 1.6
 MAX_SHARED_FRACTION = 0.5  # with an earlier sheet
 MAX_SHEETS = 60
 N_SAMPLES = 160  # of a patch
 N_DEPTHS = 21
+ROUGH_STRIDE = 5  # of the samples, in a first search
+N_FINE_NORMALS = 12  # that it leaves
 TRIAL_NORMALS = spread_normals(120)
 MIN_COSINE = 0.1  # between a plane's normal and the beam of its patch
 FACE_MARGIN_PX = 8.0
@@ -80,7 +82,7 @@ def find_sheets(
     sheets: list[Sheet] = []
     for _ in range(MAX_SHEETS):
         source = int(np.argmax([len(patch) for patch in finder.patches]))
-        if len(finder.patches[source]) * BINNING**2 < MIN_AREA_PX:
+        if len(finder.patches[source]) == 0:
             break
         sheets += filter(None, [finder.explain_patch(source)])
     return sheets
@@ -97,7 +99,7 @@ class _Finder:
             (view.is_valid * each.clip(-MAX_LOG_ODDS, MAX_LOG_ODDS))[::BINNING, ::BINNING]
             for view, each in zip(geometry.views, log_odds, strict=True)
         ]
-        self._is_open = [each > 0 for each in self.maps]
+        self._is_open = [_keep_clear_patches(each > 0, each) for each in self.maps]
         self._regions: list[tuple[int, np.ndarray]] = []  # the view and the mask of each sheet
         self.patches = [_find_largest_patch(mask) for mask in self._is_open]
 
@@ -116,7 +118,7 @@ class _Finder:
         mask = np.pad(_draw_patch(supported, self.maps[source].shape), 2)
         region = _find_largest_patch(ndimage.binary_closing(mask)[2:-2, 2:-2])
         is_enough = len(region) >= MIN_SUPPORTED_FRACTION * len(patch)
-        if not (is_enough and self._is_clear(source, region, error == LATTICE_ERROR_DEG)):
+        if not (is_enough and self._is_clear(source, region)):
             self._use_up(source, patch)
             return None
 
@@ -135,14 +137,9 @@ class _Finder:
         """Return whether positions (n, 2) are a rest of the sheet that has a binned mask."""
         return bool(nearest_values(mask, positions / BINNING).mean() > MAX_SHARED_FRACTION)
 
-    def _is_clear(self, source: int, region: np.ndarray, is_on_lattice: bool) -> bool:
-        """Return whether a region is large and sure; a narrow one may be a bundle of lines."""
-        if len(region) * BINNING**2 < MIN_AREA_PX:
-            return False
-        mask = _draw_patch(region, self.maps[source].shape)
-        half_width = BINNING * ndimage.distance_transform_edt(mask).max()
-        is_sure = self.maps[source][mask].mean() >= MIN_MEAN_LOG_ODDS
-        return bool(is_sure and (is_on_lattice or half_width >= MIN_HALF_WIDTH_PX))
+    def _is_clear(self, source: int, region: np.ndarray) -> bool:
+        log_odds = self.maps[source]
+        return bool(_keep_clear_patches(_draw_patch(region, log_odds.shape), log_odds).any())
 
     def _choose_plane(self, source: int, pixels: np.ndarray) -> tuple[np.ndarray, float, float]:
         """Return the normal of the best plane for some pixels, its offset, and its error."""
@@ -150,18 +147,13 @@ class _Finder:
         if not self._geometry.has_tilts:
             return np.array([0.0, 0.0, 1.0]), 0.0, np.inf
         beam = beam_directions(geometry.cameras[source])
-        normals = np.vstack([self._fault_normals, TRIAL_NORMALS])
-        is_of_lattice = np.arange(len(normals)) < len(self._fault_normals)
-        is_open = np.abs(normals @ beam) > MIN_COSINE
-        normals, is_of_lattice = normals[is_open], is_of_lattice[is_open]
-        middle = back_project(geometry.cameras[source], pixels.mean(axis=0, keepdims=True))
-        top, bottom = geometry.faces.crossings(middle, beam)[:, 0]
-        depths = np.linspace(top, bottom, N_DEPTHS)
-        offsets = normals @ (middle + depths[:, None] * beam).T
-        points = self._lift(source, pixels, normals, offsets)
-        support = self._measure_support(source, points, normals[:, None, None])
-        spans = np.ptp(points[..., 2], axis=2) / abs((bottom - top) * beam[2])
-        by_depth = support.sum(axis=3).clip(0).sum(axis=0) * (1 + SPAN_WEIGHT * spans.clip(max=1))
+        lattice, trials = (
+            each[np.abs(each @ beam) > MIN_COSINE] for each in (self._fault_normals, TRIAL_NORMALS)
+        )
+        _, rough = self._score_planes(source, pixels[::ROUGH_STRIDE], trials, N_DEPTHS // 2)
+        normals = np.vstack([lattice, trials[np.argsort(-rough.max(axis=1))[:N_FINE_NORMALS]]])
+        is_of_lattice = np.arange(len(normals)) < len(lattice)
+        offsets, by_depth = self._score_planes(source, pixels, normals, N_DEPTHS)
         scores = by_depth.max(axis=1) / (by_depth.max() + 1e-9)
 
         preferred = scores * (is_of_lattice & (scores >= LATTICE_SCORE))
@@ -172,6 +164,21 @@ class _Finder:
         if preferred.any() and np.count_nonzero(is_rival & is_of_lattice) == 1:
             error = LATTICE_ERROR_DEG
         return normals[best], float(offsets[best, by_depth[best].argmax()]), error
+
+    def _score_planes(
+        self, source: int, pixels: np.ndarray, normals: np.ndarray, n_depths: int
+    ) -> tuple[np.ndarray, np.ndarray]:
+        """Return the offsets (normals, depths) of planes through a patch, and their scores."""
+        camera = self._geometry.cameras[source]
+        beam = beam_directions(camera)
+        middle = back_project(camera, pixels.mean(axis=0, keepdims=True))
+        top, bottom = self._geometry.faces.crossings(middle, beam)[:, 0]
+        offsets = normals @ (middle + np.linspace(top, bottom, n_depths)[:, None] * beam).T
+        points = self._lift(source, pixels, normals, offsets)
+        support = self._measure_support(source, points, normals[:, None, None])
+        spans = np.ptp(points[..., 2], axis=2) / abs((bottom - top) * beam[2])
+        totals = support.sum(axis=3).clip(0).sum(axis=0)
+        return offsets, totals * (1 + SPAN_WEIGHT * spans.clip(max=1))
 
     def _lift(
         self, source: int, pixels: np.ndarray, normals: np.ndarray, offsets: np.ndarray
@@ -201,9 +208,14 @@ class _Finder:
 
     def _use_up(self, view: int, positions: np.ndarray) -> None:
         is_open = self._is_open[view]
+        if not is_open.any():
+            return
         is_used = _draw_patch(positions, is_open.shape)
-        is_open &= ~ndimage.binary_dilation(is_used, iterations=USED_MARGIN_PX // BINNING)
-        is_open &= ndimage.binary_opening(is_open, iterations=2)  # slivers beside the sheet
+        is_used = is_open & ndimage.maximum_filter(is_used, 2 * USED_MARGIN_PX // BINNING + 1)
+        if not is_used.any():
+            return
+        is_open &= ~is_used
+        is_open &= _keep_clear_patches(is_open, self.maps[view])
         self.patches[view] = _find_largest_patch(is_open)
 
     def _crosses_field(self, outline: np.ndarray) -> bool:
@@ -216,6 +228,17 @@ class _Finder:
         way = np.count_nonzero(view.contains(middle + steps[:, None] * direction))
         min_length = max(MIN_CROSSING_FRACTION * way, MIN_BOUNDARY_FRACTION * view.size.min())
         return bool(np.ptp(positions @ direction) > min_length)
+
+
+def _keep_clear_patches(mask: np.ndarray, log_odds: np.ndarray) -> np.ndarray:
+    """Return the parts of a binned mask that are large, wide and sure."""
+    labels, count = ndimage.label(mask)
+    sizes = np.bincount(labels[mask], minlength=count + 1)
+    totals = np.bincount(labels[mask], log_odds[mask], count + 1)
+    is_clear = np.zeros(count + 1, bool)
+    is_clear[labels[ndimage.minimum_filter(mask, MIN_WIDTH_PX // BINNING)]] = True
+    is_clear &= (sizes * BINNING**2 >= MIN_AREA_PX) & (totals >= MIN_MEAN_LOG_ODDS * sizes)
+    return is_clear[labels]
 
 
 def _draw_patch(pixels: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 from scipy import ndimage
 from scipy.stats import median_abs_deviation
+from skimage.draw import polygon
 
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.image.sampling import nearest_values
@@ -31,9 +32,12 @@ UNMATCHED_WEIGHT = 0.03  # of a view that does not show a point
 PATH_DOUBT = 3.0
 PARTICLE_DOUBT = 1.2
 PATH_RADIUS_PX = 3  # around a path, within which a ridge is its image
+SHEET_RADIUS_PX = 30
+STRAY_FRINGE_LOG_ODDS = 2.5  # against fringes of a sheet that is farther away
 MAX_PARTICLE_PX = 20  # across a stretch
 MIN_SEAM_SIGMAS = 3.0  # over the other rows or columns, in each part of every image
 N_SEAM_PARTS = 3
+MIN_SEAM_SAMPLES = 150  # along a row or a column
 SEAM_RADIUS_PX = 2
 
 
@@ -45,15 +49,27 @@ class Suspicion:
     kind: np.ndarray
 
     @classmethod
-    def of_features(cls, features: Features, is_seam: np.ndarray) -> Suspicion:
-        """Combine the doubts of the U-Net with a mask of seams."""
-        by_network = cls(features.doubt.clip(-MAX_LOG_ODDS, MAX_LOG_ODDS), features.origin)
-        return by_network._with_mask(is_seam, Kind.SEAM, MAX_LOG_ODDS)
+    def of_features(
+        cls, features: Features, is_seam: np.ndarray, sheets: list[np.ndarray]
+    ) -> Suspicion:
+        """Combine the doubts of the U-Net with a mask of seams, and outlines (n, 2) of sheets.
+
+        Far from any sheet, what resembles its fringes is more often a bundle of lines.
+        """
+        is_near = np.zeros(features.doubt.shape, bool)
+        for x, y in map(np.transpose, sheets):
+            is_near[polygon(y, x, is_near.shape)] = True
+        if sheets:
+            is_near = ndimage.maximum_filter(is_near, 2 * SHEET_RADIUS_PX + 1)
+        is_stray = (features.origin == Kind.FAULT_FRINGE) & ~is_near
+        doubt = features.doubt.astype(np.float32).clip(-MAX_LOG_ODDS, MAX_LOG_ODDS)
+        doubt[is_stray] -= STRAY_FRINGE_LOG_ODDS
+        return cls(doubt, features.origin)._with_mask(is_seam, Kind.SEAM, MAX_LOG_ODDS)
 
     @classmethod
     def none(cls, shape: tuple[int, ...]) -> Suspicion:
         """Return the suspicion of one who takes every line for a dislocation."""
-        return cls(np.full(shape, -MAX_LOG_ODDS, np.float16), np.zeros(shape, np.uint8))
+        return cls(np.full(shape, -MAX_LOG_ODDS, np.float32), np.zeros(shape, np.uint8))
 
     def with_paths(self, paths: Sequence[np.ndarray], kind: int) -> Suspicion:
         """Return the suspicion once some paths (n, 2) are known to be of a kind, or `EXPLAINED`."""
@@ -91,9 +107,10 @@ def sort_lines(
     min_doubt = np.interp(doubted, DOUBTED_FRACTIONS, MIN_DOUBTS_IN_SPACE)
     is_aside = _choose_stretches(lines, doubt - min_doubt)
     sigmas = np.concatenate(geometry.sigmas)
+    votes = weights * (doubts + MAX_LOG_ODDS).clip(0)
     aside = [
         Finding(lines.points[run], kind, float(np.median(sigmas[run])), ALL_IMAGES)
-        for run, kind in _name_stretches(lines, is_aside, kinds, weights * (doubts + MAX_LOG_ODDS))
+        for run, kind in _name_stretches(lines, is_aside, kinds, votes)
     ]
     runs = lines.stretches(~is_aside)
     is_shown = np.hstack(geometry.is_shown)
@@ -117,7 +134,7 @@ def sort_curves(
     doubt = nearest_values(suspicion.doubt, curves.points).astype(float)
     kinds = nearest_values(suspicion.kind, curves.points)
     is_aside = _choose_stretches(curves, doubt - MIN_DOUBT_IN_IMAGE)
-    named = _name_stretches(curves, is_aside, kinds[None], doubt[None] + MAX_LOG_ODDS)
+    named = _name_stretches(curves, is_aside, kinds[None], (doubt[None] + MAX_LOG_ODDS).clip(0))
     kept = [curves.points[run] for run in curves.stretches(~is_aside)]
     return view.with_curves(kept), [(curves.points[run], kind) for run, kind in named]
 
@@ -139,7 +156,8 @@ def find_seams(views: Sequence[LineView]) -> list[np.ndarray]:
 
 def _measure_straight_ridges(image: np.ndarray) -> np.ndarray:
     """Return by how many sigmas each column is a bright line, in the part where it is faintest."""
-    ridges = -ndimage.gaussian_filter1d(image, SEAM_RADIUS_PX, axis=1, order=2)
+    sampled = image[:: len(image) // MIN_SEAM_SAMPLES or 1]
+    ridges = -ndimage.gaussian_filter1d(sampled, SEAM_RADIUS_PX, axis=1, order=2)
     medians = np.array([np.median(part, axis=0) for part in np.array_split(ridges, N_SEAM_PARTS)])
     medians -= np.median(medians)
     return medians.min(axis=0) / (median_abs_deviation(medians, None, scale="normal") + 1e-9)

@@ -84,9 +84,12 @@ def survey_views(
     flat_loops = [] if follower is None else track_loops(follower, geometry.views, ellipses)
     paths = [project(geometry.cameras, ring.points) for ring in rings]
     paths += [track.paths for track in flat_loops]
+    sheets = find_sheets(geometry, [each.plane for each in features], fault_normals)
     suspicions = [Suspicion.none(view.image.shape) for view in geometry.views]
     if not keeps_look_alikes:
-        suspicions = list(map(Suspicion.of_features, features, find_seams(geometry.views)))
+        outlines = [[project(each, sheet.outline) for sheet in sheets] for each in geometry.cameras]
+        seams = find_seams(geometry.views)
+        suspicions = list(map(Suspicion.of_features, features, seams, outlines))
         of_particles = [project(geometry.cameras, ring.points) for ring in particles]
         suspicions = _explain(suspicions, of_particles, Kind.PARTICLE)
     suspicions = _explain(suspicions, paths)
@@ -98,7 +101,6 @@ def survey_views(
     coverage = (explained.sum() + on_loops) / max(counted.sum() + on_loops, 1)
     kept = replace(kept, views=list(views), coverage=float(coverage))
 
-    sheets = find_sheets(geometry, [each.plane for each in features], fault_normals)
     return Survey(
         geometry=kept,
         findings=[*(_describe_sheet(sheet, kept) for sheet in sheets), *aside],

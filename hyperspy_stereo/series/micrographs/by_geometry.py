@@ -13,7 +13,6 @@ import numpy as np
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.prediction import Prediction
 from hyperspy_stereo.multiview.cameras import beam_directions
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.junctions.joining import join_lines
@@ -24,7 +23,8 @@ from hyperspy_stereo.multiview.result.of_geometry import (
     network_of_geometry,
     pose_images,
 )
-from hyperspy_stereo.multiview.validation import check_by_prediction
+from hyperspy_stereo.multiview.specimen.survey import Survey, read_views
+from hyperspy_stereo.multiview.validation import check_by_prediction, predict_folds
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
@@ -74,30 +74,31 @@ def finish_geometry(
     name = partial(name_vectors, foils=placed.foils, modes=modes, crystal_to_foil=to_foil)
     posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
 
-    survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, device)
-
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
         "min_probability": MIN_PROBABILITY,
         **select_images(record, geometry.images, geometry.notes_of),
         **describe_reflections(placed.foils, beam_directions(geometry.cameras)),
-        "coverage": survey.geometry.coverage,
         "thickness_error_nm": np.hypot(MIN_THICKNESS_ERROR, of_few_lines)
         * posed.measure_thickness(),
     }
 
-    def build_network() -> DislocationNetwork:
+    features = read_views(geometry, device)
+
+    def build_network() -> tuple[DislocationNetwork, Survey]:
+        survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, features)
         joined, named, junctions = join_lines(survey.geometry, name)
-        return network_of_geometry(
-            joined, named, posed, images, record, junctions, includes_depthless, survey
+        surveyed = record | {"coverage": survey.geometry.coverage}
+        network = network_of_geometry(
+            joined, named, posed, images, surveyed, junctions, includes_depthless, survey
         )
+        return network, survey
 
-    def check() -> Prediction:
-        is_mirrored = placed.contradicts_holder
-        return check_by_prediction(geometry, is_mirrored, has_known_poses, survey.geometry)
-
-    steps: list[Callable[[], Any]] = [build_network, check]
-    network, prediction = in_threads(operator.call, steps)
+    predict = partial(predict_folds, geometry, has_known_poses)
+    steps: list[Callable[[], Any]] = [build_network, predict]
+    (network, survey), folds = in_threads(operator.call, steps)
+    is_mirrored = placed.contradicts_holder
+    prediction = check_by_prediction(geometry, is_mirrored, has_known_poses, survey.geometry, folds)
     add_prediction(network, posed, prediction)
     note_found_length(network, includes_depthless)
     note_microscope(network)

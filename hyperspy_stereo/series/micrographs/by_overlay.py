@@ -30,6 +30,7 @@ from hyperspy_stereo.multiview.result.of_geometry import (
 from hyperspy_stereo.multiview.result.of_survey import place_findings
 from hyperspy_stereo.multiview.result.of_tracks import list_depthless_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImages
+from hyperspy_stereo.multiview.specimen.survey import read_views
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
@@ -61,9 +62,8 @@ def reconstruct_planar(
         geometry = lay_out_views(detected, recorded.notes.names, groups)
         bar.begin(STAGES[2])
         posed = _pose_with_notes(geometry, recorded, crystal)
-        survey = survey_specimen(
-            geometry, crystal, [None] * len(posed.images), None, record, device
-        )
+        foils, features = [None] * len(posed.images), read_views(geometry, device)
+        survey = survey_specimen(geometry, crystal, foils, None, record, features)
         segments = list_depthless_segments(
             survey.geometry, posed, len(candidates), survey.flat_loops
         )

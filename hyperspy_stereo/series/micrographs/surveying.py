@@ -11,6 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.lines.detection.features import Features
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.findings import (
     Kind,
@@ -25,7 +26,6 @@ from hyperspy_stereo.multiview.specimen.habits import Habits
 from hyperspy_stereo.multiview.specimen.survey import (
     Survey,
     list_fault_normals,
-    read_views,
     survey_views,
 )
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -43,7 +43,7 @@ def survey_specimen(
     foils: Sequence[FoilOrientation | None],
     crystal_to_foil: np.ndarray | None,
     record: dict[str, Any],
-    device: str | None,
+    features: Sequence[Features],
 ) -> Survey:
     """Return what posed views show; the `record` says whether look-alikes are kept."""
     follower = None
@@ -52,7 +52,7 @@ def survey_specimen(
     survey = partial(
         survey_views,
         geometry,
-        read_views(geometry, device),
+        features,
         Habits.of_crystal(foils, crystal_to_foil),
         list_fault_normals(crystal, crystal_to_foil),
         follower=follower,
