@@ -65,7 +65,8 @@ path = max(pane._set_aside.get_segments(), key=len)
 x, y = pane.ax.transData.transform(path[len(path) // 2]) / pane.figure.bbox.size
 print(json.dumps([x, 1 - y]))
 """
-CELLS = [START, OPEN, WHOLE_FIELD, FIRST_LINE, STATE, WITH_A_SEAM, SET_ASIDE]
+ADDED = "print(editor.lines.n_lines - network.n_lines)"
+CELLS = [START, OPEN, WHOLE_FIELD, FIRST_LINE, STATE, WITH_A_SEAM, SET_ASIDE, ADDED]
 CROPS = "document.querySelectorAll('.stereo-crop svg')"
 DIFFERENCE = "document.querySelector('.stereo-compact input[type=checkbox]')"
 # The buttons and texts of a series that are cut off, or would scroll.
@@ -159,3 +160,4 @@ def test_a_line_that_was_set_aside_is_brought_back(page, pictures):
     check_layout(page, pictures / "restoring.png")
     page.click(on_screen(page, IMAGE, middle))
     wait_for_text(page, "Brought back line")
+    assert printed(page, CELLS.index(ADDED)) == 1

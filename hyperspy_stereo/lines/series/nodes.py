@@ -20,7 +20,7 @@ HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; n
 AXIS_WEIGHTS = np.array([1, 1, 0.3])  # of x, y and z in a direction, as depths are less certain
 MAX_CROSSING_TURN_DEG = 20.0  # nine in ten stretches of fitted lines turn by less
 MAX_RESOLVED_ARMS = 4  # of a junction in micrographs; more belong to several nodes
-MIN_RESOLVED_PROBABILITY = 0.75  # of such a junction; below, about half are false
+MIN_RESOLVED_PROBABILITY = 0.75  # of such a junction
 UNRESOLVED = "unresolved"
 
 
