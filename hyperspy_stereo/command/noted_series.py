@@ -41,6 +41,7 @@ class NotedSeries:
     options: dict[str, Any]  # as arguments of ``reconstruct_series``
     rectangle: list[float]  # left, top, right and bottom in nm, or nothing
     pattern_corrections: str | None
+    mode: str | None = None  # that was given for all rows
 
     @classmethod
     def of_options(
@@ -81,7 +82,7 @@ class NotedSeries:
                 f"--pattern-corrections was given, but {table.name} names no patterns: fill its "
                 "column 'pattern', or leave the option out."
             )
-        return cls(table, rows, options, rectangle, given.get("pattern_corrections"))
+        return cls(table, rows, options, rectangle, given.get("pattern_corrections"), mode)
 
     @property
     def files(self) -> list[str]:
@@ -95,11 +96,22 @@ class NotedSeries:
 
     def load(self, jobs: Sequence[Job]) -> tuple[list[Any], dict[str, Any]]:
         """Return the image or scan of each job, and the arguments of ``reconstruct_series``."""
-        from hyperspy_stereo.series.reading.logbook.arguments import list_arguments, open_row
+        from hyperspy_stereo.series.reading.logbook.arguments import (
+            list_arguments,
+            open_row,
+            warn_of_unused_option,
+        )
         from hyperspy_stereo.series.reading.pixels import has_pixel_size, is_image
         from hyperspy_stereo.series.reading.points import find_saved_points
         from hyperspy_stereo.series.reading.tags import read_convergence_angle
 
+        for option, value, column in (
+            ("--pixel", jobs[0].pixel, "pixel size"),
+            ("--beam-energy", jobs[0].beam_energy, "energy"),
+            ("--mode", self.mode, "mode"),
+        ):
+            cells = [getattr(row, COLUMNS[column].field) for row in self.rows]
+            warn_of_unused_option(option, value, column, cells)
         signals = []
         for row, job in zip(self.rows, jobs, strict=True):
             assert row.file is not None

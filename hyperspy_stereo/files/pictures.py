@@ -9,8 +9,9 @@ import dask
 import dask.array as da
 import hyperspy.api as hs
 import numpy as np
+from hyperspy.signals import BaseSignal
 from numpy.typing import NDArray
-from tifffile import PHOTOMETRIC, TiffFile, imread
+from tifffile import FILETYPE, PHOTOMETRIC, TiffFile, imread
 
 from hyperspy_stereo.files.paths import whole_file
 
@@ -19,6 +20,7 @@ TIFF = {".tif", ".tiff"}
 _TOGETHER = 100
 CHANNELS = (2, 3, 4)  # grey and alpha, RGB, RGBA
 MIN_PICTURE_SIDE_PX = 16
+MAX_PREVIEW_SIDE_PX = 256
 # Median step between neighbouring entries, of the range, below which a palette is a colour map.
 MAX_COLOUR_MAP_STEP = 0.05
 
@@ -39,6 +41,21 @@ def picture(path: Path) -> NDArray | None:
         if "S" in series.axes[:-1]:
             return series.asarray()
         return series.asarray()[..., 0] if series.shape[-1] == 2 else None
+
+
+def without_previews(signals: Sequence[BaseSignal]) -> list[BaseSignal]:
+    """Return the data sets of a file, but for the small copies that file browsers show."""
+    widest = max((max(signal.data.shape[-2:], default=0) for signal in signals), default=0)
+
+    def is_preview(signal: BaseSignal) -> bool:
+        if signal.data.ndim != 2 or 2 * max(signal.data.shape) > widest:
+            return False
+        file_type = signal.original_metadata.get_item("NewSubfileType", 0)
+        title = str(signal.metadata.get_item("General.title", "")).lower()
+        is_marked = file_type & FILETYPE.REDUCEDIMAGE or title in ("thumbnail", "preview")
+        return bool(is_marked or (not title and max(signal.data.shape) <= MAX_PREVIEW_SIDE_PX))
+
+    return [signal for signal in signals if not is_preview(signal)]
 
 
 def without_colour(data: NDArray | da.Array) -> NDArray | da.Array:

@@ -18,7 +18,13 @@ from hyperspy_stereo.files.companions import data_files, matching_files
 from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.own_readers import read_recording
 from hyperspy_stereo.files.paths import whole_file
-from hyperspy_stereo.files.pictures import picture, stack_of_files, through_palette, without_colour
+from hyperspy_stereo.files.pictures import (
+    picture,
+    stack_of_files,
+    through_palette,
+    without_colour,
+    without_previews,
+)
 from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.geometry.pixel_size import length_name
@@ -32,6 +38,7 @@ from hyperspy_stereo.warning_classes import WarningLog
 SCAN_TYPE = "Diffraction4D-Stereo"
 # Formats whose readers cannot leave the data on disk.
 PICTURES = {".png", ".jpg", ".jpeg", ".bmp", ".gif"}
+MRC_ENDINGS = {"st", "mrcs", "preali"}  # of tomography programs, unknown to HyperSpy
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
 MIB_ARGUMENTS = {"first_frame", "last_frame", "chunks"}
 DIRECT_ELECTRON_VOLTAGE = "de_metadata.Instrument Accelerating Voltage (V)"
@@ -285,6 +292,8 @@ def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
         return {} if shape is None else {"navigation_shape": shape}
     if path.suffix.lower() == nexus.SUFFIX:  # else each array of the metadata is a data set
         return {"nxdata_only": True}
+    if ending in MRC_ENDINGS:
+        return {"file_format": "MRC"}
     if ending == "tvips":
         if not path.stem.endswith("000"):
             raise ValueError(
@@ -352,7 +361,8 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         logger.disabled = was_disabled
     if isinstance(signal, list):  # images may be saved with a scan
         scans = [s for s in signal if s.data.ndim == 4 and s.axes_manager.signal_dimension > 1]
-        signal = scans[0] if len(scans) == 1 else signal
+        meant = scans if len(scans) == 1 else without_previews(signal)
+        signal = meant[0] if len(meant) == 1 else signal
     if isinstance(signal, list):
         listed = "; ".join(f"[{i}] {s}" for i, s in enumerate(signal))
         has_scan = any(s.axes_manager.navigation_dimension > 1 for s in signal)

@@ -174,10 +174,10 @@ def test_all_that_is_missing_is_named_at_once(read):
 @pytest.mark.parametrize("name", ["notes.csv", "notes.xlsx"])
 def test_the_command_writes_what_the_files_of_a_folder_state(tmp_path, capsys, name):
     as_signal(foil(), (-7, 1), "HAADF").save(tmp_path / "9.hspy")
-    as_signal(foil(), (7, 2)).save(tmp_path / "10.hspy")
+    as_signal(foil(1), (7, 2)).save(tmp_path / "10.hspy")
     as_signal(foil(), (-5, 1), units="1/nm").save(tmp_path / "11.hspy")
     for stem in ("9", "x_BF", "x_SAED"):
-        imwrite(tmp_path / f"{stem}.tif", foil())
+        imwrite(tmp_path / f"{stem}.tif", foil(2))
     assert main(["series", str(tmp_path), "--notes", str(tmp_path / name)]) == 0
     assert "pixel size: for image 3 (x_BF.tif)" in capsys.readouterr().out
     rows = read_notes_table(tmp_path / name)

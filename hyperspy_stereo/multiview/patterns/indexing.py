@@ -8,6 +8,9 @@ from typing import Any
 import numpy as np
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.crystal.packings import other_packings, presets_packed_as
+from hyperspy_stereo.crystal.reflectors import reflectors_of
+from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
 from hyperspy_stereo.crystal.symmetry import proper_rotations
 from hyperspy_stereo.multiview.notes.indexings import angle_between
 from hyperspy_stereo.multiview.notes.notes import Notes
@@ -19,6 +22,7 @@ from hyperspy_stereo.multiview.patterns.recorded import PatternSet, RecordedPatt
 from hyperspy_stereo.multiview.patterns.rows import Row, find_rows, snap_to_spot
 from hyperspy_stereo.multiview.patterns.search import (
     MISFIT_COST,
+    RIVAL_COST,
     Observation,
     Solution,
     find_solutions,
@@ -67,7 +71,11 @@ class PatternIndexing:
         """Plain values for the metadata of a result."""
         patterns, fit = self.recorded.patterns, self.solutions[0].fit
         names = {image: each.name for each in patterns for image in each.images}
+        typed = self.recorded.typed_g
+        is_kept = (self.notes.g == typed).all(axis=1) | (self.notes.g == -typed).all(axis=1)
         return {
+            # Two typed reflections leave only one of the equivalent indexings.
+            "are_indices_typed": bool(np.linalg.matrix_rank(typed * is_kept[:, None]) >= 2),
             "pattern_names": [names.get(image, "") for image in range(len(self.notes))],
             "pattern_axis_sigma": round(fit.axis_sigma, 1),
             "n_corrected_patterns": sum(bool(each.clicks) for each in patterns),
@@ -94,7 +102,7 @@ def index_pattern_set(recorded: PatternSet) -> PatternIndexing:
             rows |= {index: others[index] for index in mended}
             fits = trial if len(mended) == len(others) else _solve(recorded, rows)
     solutions = [name_solution(fit, recorded, rows) for fit in fits]
-    return PatternIndexing(recorded, rows, solutions, list_doubts(recorded, rows, solutions))
+    return PatternIndexing(recorded, rows, solutions, _list_all_doubts(recorded, rows, solutions))
 
 
 def update_indexing(earlier: PatternIndexing, recorded: PatternSet) -> PatternIndexing:
@@ -111,7 +119,32 @@ def update_indexing(earlier: PatternIndexing, recorded: PatternSet) -> PatternIn
     for solution in earlier.solutions:
         notes = replace(solution.notes, names=recorded.names, holder_angles=recorded.holder_angles)
         solutions.append(solution._replace(notes=notes))
-    return PatternIndexing(recorded, rows, solutions, list_doubts(recorded, rows, solutions))
+    return PatternIndexing(recorded, rows, solutions, _list_all_doubts(recorded, rows, solutions))
+
+
+def _list_all_doubts(
+    recorded: PatternSet, rows: dict[int, Row], solutions: list[NamedSolution]
+) -> list[str]:
+    """Return the doubts of an indexing, after their cause if that is another lattice."""
+    doubts = list_doubts(recorded, rows, solutions)
+    cost = solutions[0].fit.cost
+    if not doubts or cost < RIVAL_COST:
+        return doubts
+    crystal = recorded.reflectors.crystal
+    untyped = replace(recorded, typed_g=np.zeros_like(recorded.typed_g))
+    costs = {}
+    for packing in other_packings(crystal):
+        reflectors = reflectors_of(packing, NOMINAL_ENERGY_KEV)
+        costs[packing.name] = _solve(replace(untyped, reflectors=reflectors), rows)[0].cost
+    best = min(costs, key=costs.__getitem__)
+    if costs[best] > cost - RIVAL_COST:
+        return doubts
+    cause = (
+        f"The patterns fit the lattice {best} clearly better than that of {crystal.name}. Check "
+        "the crystal, or indices and Burgers vectors will be wrong. Give the name or the .cif file "
+        f"of the right phase; built in as {best} are {', '.join(presets_packed_as(best))}."
+    )
+    return [cause, *doubts]
 
 
 def _have_same_conditions(first: PatternSet, second: PatternSet) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.lines.series.names import prefix_refusals
-from hyperspy_stereo.series.reading.tags import read_convergence_angle
+from hyperspy_stereo.series.reading.tags import MAX_ANGLE_MRAD, read_convergence_angle
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 ENERGY_TOLERANCE = 0.01  # relative
 CONVERGENCE_TOLERANCE = 0.05  # relative
 MIN_CONVERGENCE_MRAD = 2.0  # a narrower beam counts as parallel
-MAX_ANGLE_MRAD = 200.0
 
 
 def has_energy(signal: Signal2D) -> bool:

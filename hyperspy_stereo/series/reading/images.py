@@ -22,7 +22,9 @@ from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.reading import conditions, modes
 from hyperspy_stereo.series.reading.holder_angles import HolderAngles, complete_holder_angles
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
+from hyperspy_stereo.series.reading.optics import describe_optics
 from hyperspy_stereo.series.reading.pixels import (
+    MAX_IMAGES,
     check_kind,
     fingerprint_of,
     has_pixel_size,
@@ -46,7 +48,6 @@ if TYPE_CHECKING:
 __all__ = ["fingerprint_of", "image_of", "is_image", "read_images"]
 
 MIN_SPECIMEN_FRACTION = 0.1  # of an image
-MAX_IMAGES = 60
 HOLE_SEARCH_SIDE_PX = 256
 BATCH_IMAGES = 4  # that are in memory at their full size
 UNUSED_PATTERNS = (
@@ -161,6 +162,7 @@ def read_images(
         "holder_angles": notes.holder_angles.tolist(),
         "holder_angles_source": holder.sources,
         "scan_rotation": read_scan_rotation(signals[0]),
+        "optics": describe_optics(signals[0], patterns, typed_modes),
         "image_rotation": rotations.tolist(),
         "pixel_size_nm": pixel_sizes if is_calibrated else None,
         "binning": [image.binning for image in images],

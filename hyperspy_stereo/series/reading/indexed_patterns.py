@@ -32,8 +32,10 @@ from hyperspy_stereo.multiview.patterns.panels import list_panels
 from hyperspy_stereo.multiview.patterns.recorded import PatternSet
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
+from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
+from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 from hyperspy_stereo.warning_classes import CalibrationWarning
@@ -149,7 +151,7 @@ class IndexedPatterns:
 
 
 def index_patterns(
-    patterns: Sequence[Any],
+    patterns: Sequence[Any] | str | os.PathLike,
     crystal: str | Path | Crystal,
     holder_angles: Any = None,
     *,
@@ -164,9 +166,10 @@ def index_patterns(
 
     Parameters
     ----------
-    patterns : list of Signal2D, array, path or None
+    patterns : list of Signal2D, array, path or None; or a folder or a table of notes
         The pattern of each image of a series, with spots or discs. One pattern may stand for
-        several images along its Kikuchi band.
+        several images along its Kikuchi band. A table also gives the defaults of the other
+        arguments.
     crystal : str, Path, orix Phase or Crystal
         The crystal, such as "Al" or a .cif file.
     holder_angles : list of (α, β) or of α, optional
@@ -196,6 +199,13 @@ def index_patterns(
     >>> index_patterns(files, "Al", holder_angles=[1.8, 21.5, -26.6]).plot()  # doctest: +SKIP
     """
     material = look_up(crystal)
+    if is_folder(patterns) or is_table(patterns):
+        noted = read_pattern_arguments(patterns)
+        patterns = noted["patterns"]
+        holder_angles = noted.get("holder_angles") if holder_angles is None else holder_angles
+        mode = noted.get("mode") if mode is None else mode
+        g = noted.get("g") if g is None else g
+        beam_energy = noted["beam_energy"] if beam_energy is None else beam_energy
     signals = open_patterns(patterns)
     angles = _complete_angles(signals, holder_angles)
     typed = one_per_image(g, "g", len(signals))

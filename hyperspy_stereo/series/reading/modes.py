@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
 from hyperspy_stereo.multiview.preparing import binned, binning_for, bright_to_dark
 from hyperspy_stereo.multiview.recorded import RecordedImage
+from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.reading.tags import read_illumination
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -19,7 +20,7 @@ from hyperspy_stereo.warning_classes import ImageQualityWarning
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-# Words in the title of an image or the name of its detector, and the modes that they allow.
+# Words in the title of an image or the name of its detector or file, and the modes that they allow.
 WORDS = {
     r"bf(s?tem)?|bright[ _-]?field": ("BF-STEM", "BF-TEM"),
     r"(ha|ma|la)?adf": ("ADF-STEM",),
@@ -32,6 +33,7 @@ WORDS = {
 SERIES_RATIO = 1.25  # from which the mean of a series tells its polarity
 NEGATIVE_RATIO = 1.3  # the same against a known mode
 IMAGE_RATIO = 2.0  # the same for one image; measured bright-field images have 0.3 to 1.6
+OUTLIER_RATIO = 2.0  # between one image and the median of its series
 CHOICES = ", ".join(f'"{mode}"' for mode in MODES)
 
 
@@ -71,11 +73,24 @@ def read_possible_modes(signal: Signal2D) -> list[str]:
     # Velox says "BrightField" whenever the beam is untilted, wherever the aperture is.
     if tags.get_item("Optics.TemOperatingSubMode") == "DarkField":
         labels.append("dark field")
+    # The name of the file counts last, and not if it lists detectors of both polarities.
+    for name in sources_of(signal)[:1]:
+        polarities = {frozenset(map(has_dark_lines, each)) for each in _find_words(name)}
+        if not polarities >= {frozenset([True]), frozenset([False])}:
+            labels.append(name)
     for label in labels:
-        for word, allowed in WORDS.items():
-            if re.search(f"(?<![a-z])({word})(?![a-z])", str(label), re.IGNORECASE):
-                modes = [mode for mode in allowed if mode in modes] or modes
+        for allowed in _find_words(str(label)):
+            modes = [mode for mode in allowed if mode in modes] or modes
     return modes
+
+
+def _find_words(label: str) -> list[tuple[str, ...]]:
+    """Return the modes that are allowed by each of the `WORDS` in a label."""
+    return [
+        allowed
+        for word, allowed in WORDS.items()
+        if re.search(f"(?<![a-z])({word})(?![a-z])", label, re.IGNORECASE)
+    ]
 
 
 def choose_modes(
@@ -111,6 +126,8 @@ def choose_modes(
             reason = f"but the lines seem to be {looks}, as in a negative, and are inverted"
         elif is_distinct and looks_dark != has_dark_lines(mode):
             reason = f"but the lines seem to be {'dark' if looks_dark else 'bright'}"
+        elif is_open[index] and not is_distinct and _is_opposite(log_ratios, index, looks_dark):
+            reason = "as that of the other images, but the contrast seems to be the opposite"
         elif is_open[index] and not looks_dark:
             reason = "because the lines seem to be bright"
         elif is_open[index] and not is_distinct and common > 0:
@@ -130,6 +147,13 @@ def choose_modes(
             stacklevel=4,
         )
     return chosen
+
+
+def _is_opposite(log_ratios: np.ndarray, index: int, is_dark: bool) -> bool:
+    """Return whether one image leans away from a polarity, and far from the other images."""
+    against = log_ratios if is_dark else -log_ratios
+    excess = against[index] - np.median(np.delete(against, index))
+    return bool(against[index] > 0 and excess > np.log(OUTLIER_RATIO))
 
 
 def _find_negatives(candidates: Sequence[Sequence[str]], log_ratios: np.ndarray) -> list[bool]:

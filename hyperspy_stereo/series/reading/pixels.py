@@ -20,6 +20,7 @@ from hyperspy_stereo.signals import checks, scan_state
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
 
+MAX_IMAGES = 60  # of a series
 MAX_PIXEL_ASPECT = 1.01
 MIN_COLOUR = 0.05  # of the range, by which the channels of a coloured pixel differ
 MAX_COLOURED_FRACTION = 0.1  # of an image that is grey with coloured annotations

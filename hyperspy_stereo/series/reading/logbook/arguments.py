@@ -16,8 +16,14 @@ from hyperspy_stereo.files.axes import set_step
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
-from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
-from hyperspy_stereo.series.reading.logbook.opening import is_stack, open_pattern, open_recording
+from hyperspy_stereo.series.reading.logbook import tilt_stacks
+from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, draft_notes, draft_patterns
+from hyperspy_stereo.series.reading.logbook.opening import (
+    is_stack,
+    load_data_sets,
+    open_pattern,
+    open_recording,
+)
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.pixels import image_axes
 from hyperspy_stereo.series.reading.sheets.notes_files import (
@@ -40,6 +46,8 @@ def open_series(
     sources, rows = _pair_with_rows(sources, notes)
     modes = checked_modes(given.get("mode"), len(rows))
     is_for_all = isinstance(given.get("mode"), str)
+    if is_for_all:
+        warn_of_unused_option("mode", modes[0], "mode", [row.mode for row in rows])
     rows = [
         replace(row, mode=(row.mode or mode) if is_for_all else (mode or row.mode))
         for row, mode in zip(rows, modes, strict=True)
@@ -50,6 +58,19 @@ def open_series(
         if arguments.get(name) is None or name == "mode":
             arguments[name] = values
     return signals, arguments
+
+
+def warn_of_unused_option(option: str, value: Any, column: str, cells: Sequence[Any]) -> None:
+    """Warn if a value for all images gives way to other values in a column of the notes."""
+    others = [cell for cell in cells if cell is not None and cell != value]
+    if value is not None and others:
+        warnings.warn(
+            f"{option} is {value}, but holds only for rows without a value. {len(others)} of "
+            f"{len(cells)} rows of the notes have another, such as {others[0]}, which is used. "
+            f"Change or delete their column {column!r}.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
 
 
 def open_images(sources: Any) -> list[Any]:
@@ -105,6 +126,25 @@ def list_arguments(rows: Sequence[NotesRow]) -> dict[str, Any]:
     return {name: cells for name, cells in columns.items() if any(c is not None for c in cells)}
 
 
+def read_pattern_arguments(source: Any) -> dict[str, Any]:
+    """Return the arguments of ``index_patterns`` that a folder or a table of notes gives."""
+    folder = Path(source) if is_folder(source) else None
+    table = source if folder is None else find_notes(folder)
+    rows = draft_patterns(Path(source)) if table is None else read_notes_table(table, folder)
+    arguments = list_arguments(rows)
+    if "patterns" not in arguments:
+        raise ValueError(
+            f"No pattern was found for {source if folder else 'the table'}. In a table of notes, "
+            "give their files in the column 'pattern'."
+        )
+    if "holder_angles" in arguments:
+        arguments["holder_angles"] = [
+            row.alpha if row.alpha is None or row.beta is None else (row.alpha, row.beta)
+            for row in rows
+        ]
+    return arguments | {"beam_energy": rows[0].beam_energy}
+
+
 def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]]:
     """Return the file or the signal of each recording, and its row; that may be empty."""
     if notes is None and is_table(sources):
@@ -117,8 +157,7 @@ def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]
             f"There is no folder {Path(sources).absolute()}. Give the folder of the images, their "
             "table of notes, or a list of their files."
         )
-    if notes is not None and is_stack(sources):
-        sources = [sources.inav[index] for index in range(sources.axes_manager.navigation_size)]
+    sources = _split_stack(sources, has_notes=notes is not None)
     if sources is None or isinstance(sources, str | os.PathLike | BaseSignal):
         is_path = isinstance(sources, str | os.PathLike)
         raise TypeError(
@@ -132,14 +171,40 @@ def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]
     return sources, find_rows([_file_of(source) for source in sources], read_notes_table(notes))
 
 
+def _split_stack(source: Any, has_notes: bool) -> Any:
+    """Return the frames of a stack or its file, if it or the notes state their tilts."""
+    file = _file_of(source) if isinstance(source, str | os.PathLike | BaseSignal) else None
+    stack = source
+    if file is not None and file.suffix.lower() in SUFFIXES and file.exists():
+        if not isinstance(source, BaseSignal):
+            stack, *others = load_data_sets(file)
+            stack = source if others else stack
+        elif is_stack(source):
+            stack = source._deepcopy_with_new_data(source.data)
+            tilt_stacks.read_side_files(stack, file)
+    if not is_stack(stack):
+        return source
+    if has_notes:
+        return [tilt_stacks.take_frame(stack, index) for index in range(len(stack.data))]
+    if not tilt_stacks.is_tilt_series(stack):
+        return source
+    chosen = tilt_stacks.choose_frames(stack, file.name if file else "The stack")
+    return [tilt_stacks.take_frame(stack, index) for index in chosen]
+
+
 def _read_rows(folder: Path | None, notes: Any) -> list[NotesRow]:
     """Return the rows of a table, of the table in a folder, or else of the folder's files."""
     if folder is None or notes is not None or (notes := find_notes(folder)):
         rows = read_notes_table(notes, folder)
         check_files(rows)
         return rows
-    rows = [NotesRow(row.place, row.file, pattern=row.pattern) for row in draft_notes(folder)]
-    listed = [row.place + (f" with {row.pattern.name}" if row.pattern else "") for row in rows]
+    rows = [
+        NotesRow(row.place, row.file, pattern=row.pattern, frame=row.frame)
+        for row in draft_notes(folder, is_final=True)
+    ]
+    listed = dict.fromkeys(
+        row.place + (f" with {row.pattern.name}" if row.pattern else "") for row in rows
+    )
     warnings.warn(
         f"{folder} has no notes.csv, so all its images are taken: {', '.join(listed)}. For a table "
         f'that you can change, run: hyperspy-stereo series "{folder}"',

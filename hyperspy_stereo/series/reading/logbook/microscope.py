@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.series.reading.optics import describe_optics, list_changes, name_illumination
+from hyperspy_stereo.series.reading.pixels import check_kind
 from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.signals.loading import load
@@ -17,6 +19,10 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
+
+ASK_FOR_CALIBRATION = (
+    "Calibrate these settings too: see 'The mirror image and the sign of g' in the manual."
+)
 
 
 def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -> dict[str, Any]:
@@ -35,8 +41,13 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -
     if given["patterns"] is not None and "pattern_rotation" in record:
         settled["pattern_rotation"] = record["pattern_rotation"]
     reused = {name: value for name, value in settled.items() if given[name] is None}
-    if reused:
-        _check_scan_rotation(record, read_scan_rotation(first), list(reused))
+    if not reused:
+        return {}
+    check_kind(first, "The first image")
+    patterns = given["patterns"] if "pattern_rotation" in reused else None
+    if not _check_optics(record, describe_optics(first, patterns, given["mode"])):
+        return {}
+    _check_scan_rotation(record, read_scan_rotation(first), list(reused))
     if "pattern_rotation" in reused and record.get("are_patterns_flipped"):
         warnings.warn(
             "The patterns of the earlier series were mirrored against its images. Only tilts about "
@@ -45,6 +56,33 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -
             stacklevel=2,
         )
     return reused
+
+
+def _check_optics(record: dict[str, Any], present: dict[str, Any]) -> bool:
+    """Warn of changed settings, and return whether the calibration may still hold."""
+    earlier = record.get("optics", {})
+    changes = list(list_changes(earlier, present))
+    illumination = present.get("illumination")
+    old_illumination = earlier.get("illumination") or name_illumination(record.get("mode"))
+    if illumination and old_illumination and illumination != old_illumination:
+        if "illumination" in earlier:
+            warnings.warn(
+                f"The earlier series was recorded in {old_illumination}, and this one in "
+                f"{illumination}, which has other directions. So microscope is not used. "
+                f"{ASK_FOR_CALIBRATION}",
+                CalibrationWarning,
+                stacklevel=3,
+            )
+            return False
+        changes.append(f"the images were taken for {old_illumination}, and are {illumination}")
+    if changes:
+        warnings.warn(
+            f"The calibration of the earlier series is used, but {'; '.join(changes)}. If that "
+            f"rotates the images by 180°, depths and signs are reversed. {ASK_FOR_CALIBRATION}",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+    return True
 
 
 def _check_scan_rotation(record: dict[str, Any], present: float | None, names: list[str]) -> None:

@@ -12,9 +12,15 @@ from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.cluster import choose_reading_scheduler
 from hyperspy_stereo.files.axes import restore_pixel_sizes
+from hyperspy_stereo.files.pictures import without_previews
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.provenance import name_sources, sources_of
 from hyperspy_stereo.series.reading.logbook.frames import average_frames
+from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
+    is_tilt_series,
+    read_side_files,
+    take_frame,
+)
 from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -65,6 +71,8 @@ def load_data_sets(path: Path, scan_shape: Sequence[int] | None = None) -> list[
     if path.exists():  # a name with wildcards has its sources already
         for signal in data_sets:
             name_sources(signal, [path])
+            if is_stack(signal):
+                read_side_files(signal, path)
     return data_sets
 
 
@@ -92,7 +100,7 @@ def find_default_detector(images: Sequence[Signal2D], mode: str | None = None) -
 
 
 def _choose_data_set(signals: list[Any], detector: str | None, mode: str | None) -> Any:
-    images = [signal for signal in signals if isinstance(signal, Signal2D)] or signals
+    images = without_previews([each for each in signals if isinstance(each, Signal2D)]) or signals
     if len(images) == 1:
         return images[0]
     names = [name_detector(image) for image in images]
@@ -123,10 +131,11 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
         raise ValueError(
             f"{_name_file(stack)} has the frames 1 to {count}; the column 'frame' has {frame}."
         )
-    image = stack.inav[(frame or 1) - 1]
+    image = take_frame(stack, (frame or 1) - 1)
     if frame is not None or count == 1:
         return image
-    mean = None if stack.data.dtype.names else average_frames(stack.data)
+    may_be_alike = not (stack.data.dtype.names or is_tilt_series(stack))
+    mean = average_frames(stack.data) if may_be_alike else None
     if mean is None:
         raise ValueError(
             f"{_name_file(stack)} has {count} frames that differ, as in a tilt series. Give each "

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +30,7 @@ DEFAULT_COLUMNS = (
 )
 WRITTEN_UNITS = {"pixel size": " (nm)", "energy": " (keV)", "convergence angle": " (mrad)"}
 DIGITS = 6
+FORMULA = re.compile(r"[=@]|[+-][^\d.]")  # what a spreadsheet computes when it opens a .csv file
 
 
 def is_folder(source: Any) -> bool:
@@ -59,15 +62,22 @@ def write_notes_table(rows: Sequence[NotesRow], path: Path) -> None:
     """Write rows as ``.csv`` or ``.xlsx``, with the names of files relative to the table."""
     import pandas as pd
 
+    is_workbook = path.suffix.lower() in WORKBOOK_SUFFIXES
     table = pd.DataFrame()
     for name, column in COLUMNS.items():
         values = [getattr(row, column.field) for row in rows]
         if name in DEFAULT_COLUMNS or any(value is not None for value in values):
-            heading = name + WRITTEN_UNITS.get(name, "")
-            table[heading] = [_as_cell(value, path.parent) for value in values]
-    if path.suffix.lower() in WORKBOOK_SUFFIXES:
-        with replacing(path) as temporary:
-            table.to_excel(temporary, index=False)
+            cells = [_as_cell(value, path.parent) for value in values]
+            if not is_workbook:
+                prefix = "./" if name in ("file", "pattern") else "'"
+                cells = [prefix + cell if FORMULA.match(str(cell)) else cell for cell in cells]
+            table[name + WRITTEN_UNITS.get(name, "")] = cells
+    if is_workbook:
+        with replacing(path) as temporary, pd.ExcelWriter(temporary, "openpyxl") as writer:
+            table.to_excel(writer, index=False)
+            for cell in chain.from_iterable(writer.book.active.rows):
+                if cell.data_type == "f":  # openpyxl takes any text after = for a formula
+                    cell.data_type = "s"
     else:
         write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
 

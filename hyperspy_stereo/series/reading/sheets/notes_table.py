@@ -27,6 +27,7 @@ from hyperspy_stereo.series.reading.sheets.spreadsheet import (
 )
 from hyperspy_stereo.series.reading.sheets.workbook import (
     WORKBOOK_SUFFIXES,
+    Sheet,
     read_dataframe,
     read_workbook,
 )
@@ -135,14 +136,37 @@ def _read_text(path: Path) -> NumberedRows:
 
 def _read_sheet(path: Path) -> NumberedRows:
     """Return the headings and the rows below them, of a workbook's sheet of notes."""
-    sheets = {title: _from_headings(rows) for title, rows in read_workbook(path).items()}
+    workbook = read_workbook(path)
+    sheets = {title: _from_headings(sheet.rows) for title, sheet in workbook.items()}
+    if not sheets:
+        return []
     titles = [title for title, rows in sheets.items() if _count_headings(rows) > 1]
     if len(titles) > 1:
         _warn(
             f"{path.name} has notes on the sheets {', '.join(titles)}, and {titles[0]} is used. "
             "To choose another sheet, save the workbook while that sheet is open."
         )
-    return sheets[titles[0]] if titles else max(sheets.values(), key=_count_headings, default=[])
+    title = titles[0] if titles else max(sheets, key=lambda each: _count_headings(sheets[each]))
+    _warn_of_hidden_cells(path, workbook[title]._replace(rows=sheets[title]))
+    return sheets[title]
+
+
+def _warn_of_hidden_cells(path: Path, sheet: Sheet) -> None:
+    """Warn of notes that count although the user does not see them; the headings come first."""
+    if not sheet.rows:
+        return
+    (_, headings), *rows = sheet.rows
+    hidden = [f"row {number}" for number, _ in rows if number in sheet.hidden_rows]
+    hidden += [
+        f"the column {cell!r}"
+        for number, cell in enumerate(headings, 1)
+        if number in sheet.hidden_columns and read_heading(cell).name
+    ]
+    if hidden:
+        _warn(
+            f"{path.name} hides {', '.join(hidden)}. Hidden and filtered cells are used like all "
+            "others. To leave an image out, delete its row, or put # before its first cell."
+        )
 
 
 def _count_headings(rows: NumberedRows) -> int:

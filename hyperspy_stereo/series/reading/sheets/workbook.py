@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.series.reading.sheets.spreadsheet import NumberedRows, number_filled_rows
@@ -15,8 +15,16 @@ if TYPE_CHECKING:
 WORKBOOK_SUFFIXES = (".xlsx", ".xlsm")
 
 
-def read_workbook(path: Path) -> dict[str, NumberedRows]:
-    """Return the rows of each visible sheet by its title; the sheet that was open comes first."""
+class Sheet(NamedTuple):
+    """All `rows` of a sheet, and the numbers of the rows and columns that are hidden, from 1."""
+
+    rows: NumberedRows
+    hidden_rows: set[int]
+    hidden_columns: set[int]
+
+
+def read_workbook(path: Path) -> dict[str, Sheet]:
+    """Return each visible sheet by its title; the sheet that was open comes first."""
     from openpyxl import load_workbook
 
     with whole_file(path, "workbook"), warnings.catch_warnings():
@@ -32,7 +40,10 @@ def read_workbook(path: Path) -> dict[str, NumberedRows]:
             column = merged.min_col - 1
             for row in rows[merged.min_row : merged.max_row]:
                 row[column] = rows[merged.min_row - 1][column]
-        sheets[sheet.title] = number_filled_rows(rows)
+        hidden_rows = {number for number, row in sheet.row_dimensions.items() if row.hidden}
+        hidden_spans = [span for span in sheet.column_dimensions.values() if span.hidden]
+        hidden_columns = {n for span in hidden_spans for n in range(span.min, span.max + 1)}
+        sheets[sheet.title] = Sheet(number_filled_rows(rows), hidden_rows, hidden_columns)
     return sheets
 
 

@@ -1,0 +1,87 @@
+"""The settings of the microscope on which the directions in images and patterns depend."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import numpy as np
+from hyperspy.signals import Signal2D
+
+from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
+from hyperspy_stereo.image.modes import MODES, is_scanned
+from hyperspy_stereo.series.reading import tags
+from hyperspy_stereo.series.reading.logbook.opening import open_pattern
+from hyperspy_stereo.series.reading.patterns import read_pixel_size
+from hyperspy_stereo.series.reading.pixels import has_pixel_size, image_axes, pixel_size_of
+from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.signals.steps.tilting.stage import read_number
+
+MICROSCOPE = "Acquisition_instrument.TEM.microscope"
+MAX_SCALE_RATIO = 1.5  # between two magnifications or camera lengths that are surely of one range
+NAMED_SETTINGS = {  # with what messages call them
+    "microscope": "the microscope",
+    "camera": "the camera",
+    "beam_energy": "the energy in keV",
+    "pattern_camera": "the camera of the patterns",
+}
+SCALES = {
+    "image_scale": ("the magnification", "nm"),
+    "pattern_scale": ("the camera length", "1/nm"),
+}
+
+
+def describe_optics(image: Signal2D, patterns: Any, mode: Any) -> dict[str, Any]:
+    """Return what the first image, the first pattern and a typed mode say of the microscope.
+
+    A scale is the size of a pixel and of the field, of which binning and cropping change only one.
+    """
+    energy = read_number(image, BEAM_ENERGY)
+    optics: dict[str, Any] = {
+        "illumination": tags.read_illumination(image) or name_illumination(mode),
+        "microscope": image.metadata.get_item(MICROSCOPE),
+        "camera": tags.read_camera(image),
+        "beam_energy": energy and round(energy),
+    }
+    if has_pixel_size(image):
+        pixel_size = pixel_size_of(image)
+        optics["image_scale"] = [pixel_size, pixel_size * image_axes(image)[0].size]
+    if (pattern := _open_first(patterns)) is not None:
+        optics["pattern_camera"] = tags.read_camera(pattern)
+        if pixel_size := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV) or 0:
+            optics["pattern_scale"] = [pixel_size, pixel_size * image_axes(pattern)[0].size]
+    return {name: value for name, value in optics.items() if value}
+
+
+def name_illumination(mode: Any) -> str | None:
+    """Return "TEM" or "STEM" for a mode, or for the first of a list; None if that is no mode."""
+    first = next(iter(np.ravel(mode)), None)
+    name = str(first).strip().upper()
+    if name not in MODES:
+        return None
+    return "STEM" if is_scanned(name) else "TEM"
+
+
+def list_changes(earlier: Mapping[str, Any], present: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a clause on each setting that two descriptions state differently."""
+    shared = earlier.keys() & present.keys()
+    for name, label in NAMED_SETTINGS.items():
+        if name in shared and earlier[name] != present[name]:
+            yield f"{label} was {earlier[name]}, and is {present[name]}"
+    for name, (label, unit) in SCALES.items():
+        if name not in shared:
+            continue
+        log_ratios = np.log(np.divide(present[name], earlier[name]))
+        if np.abs(log_ratios).min() > np.log(MAX_SCALE_RATIO):
+            old, new = earlier[name][0], present[name][0]
+            yield f"{label} gave pixels of {old:.3g} {unit}, and gives {new:.3g} {unit}"
+
+
+def _open_first(patterns: Any) -> Signal2D | None:
+    """Return the first pattern that is a file or a signal, and so may state its settings."""
+    entries = patterns if isinstance(patterns, list | tuple) else [patterns]
+    for entry in entries:
+        if isinstance(entry, str | os.PathLike | Signal2D):
+            return open_pattern(entry)
+    return None
