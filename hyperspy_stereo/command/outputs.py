@@ -58,12 +58,12 @@ DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "com
 JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, OVERLAY, LINE_TABLE, *SCAN_FILES)
 KINDS = {
     **dict.fromkeys(
-        (*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE, AGREEMENT_FIGURE, OVERLAY), kinds.DRAWING
+        (*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE, AGREEMENT_FIGURE, OVERLAY), kinds.OWN_FIGURE
     ),
     **dict.fromkeys((LINE_TABLE, *SERIES_TABLES), kinds.RESULT_TABLE),
     **dict.fromkeys(NETWORK_FILES, kinds.LINES),
     **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),
-    **dict.fromkeys((EVIDENCE_FIGURE, PATTERNS_FIGURE), kinds.DRAWING),
+    **dict.fromkeys((EVIDENCE_FIGURE, PATTERNS_FIGURE), kinds.OWN_FIGURE),
     EVIDENCE_TABLE: kinds.EVIDENCE_TABLE,
     "calibration.json": kinds.CALIBRATION,
     "report.html": kinds.REPORT,
@@ -143,7 +143,7 @@ def _find_earlier_extras(folder: Path) -> list[str]:
     """
     of_series = [*SERIES_FILES, PATTERNS_FIGURE]
     names = [name for name in ("report.html", *of_series, *DEMO_FILES) if (folder / name).is_file()]
-    found = {name for name in names if KINDS[name].is_in(folder / name)}
+    found = {name for name in names if _is_recognised(folder / name)}
     extras = of_series if found.intersection(SERIES_TABLES) else []
     if found >= {"report.html", "network.png", "detection.png"}:
         extras += ["network.png", "detection.png", "comparison.png"]
@@ -163,8 +163,33 @@ def _has_inputs_of_series_demo(folder: Path) -> bool:
 
 def _is_result(path: Path) -> bool:
     """Return whether a job wrote a file; beside a receipt, a damaged one counts too."""
+    if not path.is_file():
+        return False
     has_receipt = kinds.RECEIPT.is_in(path.with_name(RECEIPT))
-    return path.is_file() and (has_receipt or KINDS[path.name].is_in(path))
+    return _is_recognised(path) or (has_receipt and not kinds.PICTURE.is_in(path))
+
+
+def _is_recognised(path: Path) -> bool:
+    """Return whether a file has the contents that a job gives to its name.
+
+    Images have no mark, and neither have the figures of versions before 0.8. So these count only
+    beside the other files of a job.
+    """
+    kind, folder = KINDS[path.name], path.parent
+    if kind is kinds.VIEWS:
+        return _has_job_files(folder) and kind.is_in(path)
+    if kind.is_in(path):
+        return True
+    if kind is not kinds.OWN_FIGURE or not kinds.MATPLOTLIB_FIGURE.is_in(path):
+        return False
+    # A refused series writes its patterns beside results of any age.
+    others = [name for name in KINDS if KINDS[name] is kind and name != PATTERNS_FIGURE]
+    return _has_job_files(folder) and not any(kind.is_in(folder / name) for name in others)
+
+
+def _has_job_files(folder: Path) -> bool:
+    names = "network.npz", "network.csv", "report.html"
+    return all(KINDS[name].is_in(folder / name) for name in names)
 
 
 def is_among(path: Path, files: Collection[Path]) -> bool:
@@ -279,9 +304,10 @@ def write_table(table: pd.DataFrame, path: Path) -> None:
 
 
 def save_figure(figure: Any, path: Path) -> None:
-    """Write a figure without its empty margins."""
+    """Write a figure without its empty margins, and with the mark by which a later job knows it."""
+    mark = {"Comment": kinds.PICTURE_MARK}
     with replacing(path) as temporary:
-        figure.savefig(temporary, dpi=DPI, bbox_inches="tight", pad_inches=0.05)
+        figure.savefig(temporary, dpi=DPI, bbox_inches="tight", pad_inches=0.05, metadata=mark)
 
 
 def print_result(result: Result) -> None:

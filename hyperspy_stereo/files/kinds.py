@@ -16,7 +16,7 @@ from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import check_writable, locked_file_error
 
 HEAD_BYTES = 65536  # within which a text file says what it is
-PICTURE_MARK = "hyperspy_stereo"  # the comment of an animation
+PICTURE_MARK = "hyperspy_stereo"  # the comment of a figure or an animation
 SCAN_SIGNAL_TYPES = ("Diffraction4D-Stereo", "electron_diffraction", "diffraction")
 
 
@@ -78,14 +78,21 @@ def _of_format(name: str) -> Callable[[Path], bool]:
     return recognises
 
 
+def _read_makers(path: Path) -> str:
+    """Return what a picture says of the programs that wrote it."""
+    from PIL import Image
+
+    with Image.open(path) as image:
+        return " ".join(str(image.info.get(key)) for key in ("Software", "Comment", "comment"))
+
+
 def _is_drawing(path: Path) -> bool:
     """Tell a drawing from a micrograph, which is grey and names no program that draws."""
     from PIL import Image
 
+    if MATPLOTLIB_FIGURE.recognises(path) or OWN_FIGURE.recognises(path):
+        return True
     with Image.open(path) as image:
-        makers = f"{image.info.get('Software')} {image.info.get('comment')}"
-        if "Matplotlib" in makers or PICTURE_MARK in makers:
-            return True
         return bool(np.ptp(np.asarray(image.convert("RGB")), axis=-1).any())
 
 
@@ -140,6 +147,9 @@ TRAINING_SCENES = FileKind("the list of a training's scenes", _with_marks('"rend
 REPORT = FileKind("a report", _with_marks("</style></head>\n<body><h1>", '<p class="note">From '))
 SCENE_PAGE = FileKind("a saved 3D view", _with_marks("this page are part of hyperspy_stereo"))
 DRAWING = FileKind("a drawing of a result", _is_drawing)
+PICTURE = FileKind("a picture", lambda path: bool(_read_makers(path)))
+MATPLOTLIB_FIGURE = FileKind("a figure", lambda path: "Matplotlib" in _read_makers(path))
+OWN_FIGURE = FileKind("a figure of a job", lambda path: PICTURE_MARK in _read_makers(path))
 VIEWS = FileKind("saved images", lambda path: not contains_scan(path))
 MERLIN_HEADER = FileKind("the header of a Merlin acquisition", _with_marks("HDR,"))
 CALIBRATION = FileKind("the calibration of a job", _with_marks('"step"', '"disc_centre_px"'))

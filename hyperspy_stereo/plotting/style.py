@@ -14,6 +14,8 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
+from hyperspy_stereo.files.kinds import PICTURE_MARK
+
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -100,7 +102,8 @@ def new_figure(width: float, height: float, dpi: float = 100.0, **more: Any) -> 
 def png_of(figure: Figure, **options: Any) -> bytes:
     """A figure as PNG bytes; the options are Pillow's."""
     buffer = io.BytesIO()
-    figure.savefig(buffer, format="png", dpi=figure.dpi, pil_kwargs=options)
+    mark = {"Comment": PICTURE_MARK}
+    figure.savefig(buffer, format="png", dpi=figure.dpi, metadata=mark, pil_kwargs=options)
     return buffer.getvalue()
 
 

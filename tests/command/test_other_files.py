@@ -4,11 +4,13 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from matplotlib.figure import Figure
+from PIL import Image
 
 from hyperspy_stereo import DislocationNetwork, demo
 from hyperspy_stereo.command import __main__ as command
 from hyperspy_stereo.command import batch
-from hyperspy_stereo.command.outputs import Result
+from hyperspy_stereo.command.outputs import Result, save_figure
 
 
 @pytest.fixture(autouse=True)
@@ -69,3 +71,33 @@ def test_the_summary_replaces_no_other_table(table, jobs):
     assert command.main(["batch", table, "--out", "."]) == 2
     assert Path("summary.csv").read_text() == "scan\nscan.npy\n"
     assert not jobs
+
+
+def draw_own_figure(path, program):
+    if program == "Matplotlib":
+        Figure().savefig(path)
+    else:
+        Image.new("RGB", (8, 8), "red").save(path)
+    return Path(path).read_bytes()
+
+
+@pytest.mark.parametrize("program", ["Matplotlib", "a painter"])
+@pytest.mark.parametrize("has_receipt", [False, True])
+def test_a_figure_of_the_user_is_neither_replaced_nor_deleted(program, has_receipt, jobs):
+    if has_receipt:
+        Path("grain/job.json").write_text('{"job": 0, "summary": {"median_sigma": 0}}')
+    figure = draw_own_figure("grain/overlay.png", program)
+    assert command.main(["scan", "scan.npy", "--out", "grain"]) == 2
+    assert Path("grain/overlay.png").read_bytes() == figure
+    assert not jobs
+
+
+def test_figures_of_a_job_are_known_by_their_mark_or_else_by_their_company():
+    assert command.main(["scan", "scan.npy"]) == 0
+    draw_own_figure("results/match.png", "Matplotlib")  # as a version before 0.8 has left it
+    assert command.main(["scan", "scan.npy"]) == 0
+    assert not Path("results/match.png").exists()
+
+    save_figure(Figure(), Path("results/overlay.png"))
+    draw_own_figure("results/match.png", "Matplotlib")
+    assert command.main(["scan", "scan.npy"]) == 2
