@@ -2,13 +2,16 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
 
+from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes
 from hyperspy_stereo.multiview.notes.holder import axis_difference
 from hyperspy_stereo.multiview.posing.axis import AxisFit
+from hyperspy_stereo.series.micrographs import placing
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from tests.series.noted_routes import misorientation, route
 
@@ -24,7 +27,7 @@ def finder(monkeypatch):
 
     def make(notes, indexed=None, rotation=None, margin=10.0):
         fit = AxisFit(NOTES.axis._replace(azimuth=NOTES.holder_axis % 180), margin)
-        monkeypatch.setattr(DirectionFinder, "_fit_axis", lambda *_, **__: fit)
+        monkeypatch.setattr(DirectionFinder, "fit_axis", lambda *_, **__: fit)
         patterns = indexed and SimpleNamespace(**indexed._asdict(), rivals=[], axis_sigma=2.0)
         recorded = SimpleNamespace(
             notes=notes, patterns=patterns, pattern_rotation=rotation, beam_energy=200
@@ -76,9 +79,10 @@ def test_only_clear_images_decide_between_the_causes_of_a_misfit(finder, mistake
 
 def test_directions_that_fit_each_other_but_not_the_images_are_rotated(finder):
     rotated = finder(NOTES.rotated(30))
-    corrected = rotated.reconsider(rotated.find())
+    fit = rotated.fit_axis(NOTES)
+    corrected = rotated.reconsider(rotated.find(), fit)
     check_orientation(corrected)
-    assert rotated.reconsider(corrected) is None
+    assert rotated.reconsider(corrected, fit) is None
 
 
 @pytest.mark.parametrize(("error", "sign_of_g"), [(0, 1), (30, 1), (180, -1)])
@@ -98,6 +102,32 @@ def test_patterns_alone_leave_both_senses_open(finder):
 def test_mirrored_patterns_are_flipped(finder):
     mirrored = finder(NOTES, IN_PATTERNS.flipped(), PATTERN_ROTATION_DEG)
     directions = mirrored.find()
-    directions = mirrored.reconsider(directions) or directions
+    directions = mirrored.reconsider(directions, mirrored.fit_axis(NOTES)) or directions
     assert directions.are_patterns_flipped
     check_orientation(directions)
+
+
+@pytest.mark.parametrize(
+    ("coverage", "is_corrected", "words"),
+    [(0.96, True, "counted anticlockwise"), (0.86, False, "The notes are kept"), (0.81, False, "")],
+)
+def test_the_traced_lines_tell_mirrored_notes_where_the_axis_is_unsure(
+    finder, monkeypatch, coverage, is_corrected, words
+):
+    unsure = finder(NOTES.anticlockwise(-NOTES.beta_sign), margin=0.5)
+    unsure.recorded.images = None
+    coverages = iter([0.8, coverage])
+
+    def trace(_, rotations, *__, **___):
+        geometry = Mock(Geometry, coverage=next(coverages), rotations=rotations)
+        geometry.images = geometry.notes_of = np.arange(len(NOTES))
+        return geometry
+
+    monkeypatch.setattr(placing, "reconstruct_geometry", trace)
+    monkeypatch.setattr(placing, "measure_axis_error", lambda _: 0.0)
+    monkeypatch.setattr(placing, "replace", lambda geometry, **_: geometry)
+    unsure = replace(unsure, detect=lambda: None)
+    directions = placing.place_series(unsure, unsure.find(), None, print).directions
+    assert directions.notes.axis.is_near(NOTES.axis, 1) == is_corrected
+    assert words in " ".join(directions.remarks)
+    assert bool(directions.remarks) == bool(words)

@@ -136,7 +136,8 @@ def _judge(prediction: Prediction) -> tuple[bool | None, str]:
         is_repeated = len(prediction.steps) >= MIN_IMAGES
         return None, f"it needs a third {'tilt' if is_repeated else 'image'}"
     if abs(prediction.axis_error) > MAX_AXIS_ERROR_DEG:
-        return False, f"the lines want holder_axis changed by {prediction.axis_error:+.0f}° or more"
+        angle = f"{prediction.axis_error:+.0f}°"
+        return False, f"the fitted axis differs from holder_axis by {angle} or more"
     if len(prediction.image) < MIN_POINTS:
         return None, "the left-out images show too few of the lines"
     worst = prediction.worst_image

@@ -18,6 +18,7 @@ from hyperspy_stereo.multiview.notes.settings import all_settings
 SAME_AXIS_DEG = 8.0
 GRID_STEP_DEG = 30.0
 MAX_ROUGH_AXIS_DEG = 60.0  # a typed axis that errs by more does not tell the sense of the holder
+ANTICLOCKWISE = "the directions were counted anticlockwise"
 
 
 class Reading(NamedTuple):
@@ -59,9 +60,7 @@ def choose_sense(notes: Notes, crystal: Crystal, wavelength: float) -> Notes:
 def list_readings(notes: Notes, axis: Axis) -> Iterator[Reading]:
     """Yield what the notes may mean if the images show another axis, the likeliest first."""
     if abs(axis_difference(axis.azimuth, -notes.holder_axis)) < SAME_AXIS_DEG:
-        yield Reading(
-            notes.anticlockwise(axis.beta_sign), "the directions were counted anticlockwise"
-        )
+        yield Reading(notes.anticlockwise(axis.beta_sign), ANTICLOCKWISE)
     error = axis_difference(axis.azimuth, notes.holder_axis)
     is_rough = abs(error) < MAX_ROUGH_AXIS_DEG
     has_same_beta = axis.beta_sign == notes.beta_sign

@@ -177,10 +177,8 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
     if not fit.has_face.any():
         warnings.warn(
             "The faces of the foil show no texture, so that only the lines give the shifts and the "
-            "thickness. Depths, density and Burgers vectors are less certain. Wrong notes hide "
-            "the texture too: check the tilts, and that holder_axis and g_azimuth count clockwise. "
-            "Otherwise a higher dose may show the texture, and a measured foil_thickness corrects "
-            "the density.",
+            "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
+            "show the texture, and a measured foil_thickness corrects the density.",
             ImageQualityWarning,
             stacklevel=3,
         )

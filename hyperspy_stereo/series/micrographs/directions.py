@@ -89,6 +89,10 @@ class Directions:
             sentences.append(OPEN_SIGN.format(choices))
         return sentences
 
+    def with_remark(self, remark: str) -> Directions:
+        """Return the directions with a further remark, unless that is empty."""
+        return replace(self, remarks=(*self.remarks, remark)) if remark else self
+
     def describe(self) -> dict[str, Any]:
         """Return the entries of ``metadata.Stereo.Series``."""
         record = {
@@ -139,10 +143,15 @@ class DirectionFinder:
                 raise
             return corrected
 
-    def reconsider(self, directions: Directions) -> Directions | None:
+    def fit_axis(self, notes: Notes, keeps_beta_sign: bool = False) -> AxisFit:
+        """Return the axis that the parallax of the images gives for some tilts."""
+        views, pixel_size, *_ = self.detect()
+        groups = group_images(notes.g @ self.crystal.reciprocal)
+        return fit_holder_axis(views, pixel_size, notes, groups, keeps_beta_sign)
+
+    def reconsider(self, directions: Directions, fit: AxisFit) -> Directions | None:
         """Return other directions if the parallax clearly refutes these, and else None."""
         notes = directions.notes
-        fit = self._fit_axis(notes)
         if not fit.is_sure or fit.axis.is_near(notes.axis, readings.SAME_AXIS_DEG):
             return None
         if self.recorded.patterns is None:
@@ -155,7 +164,21 @@ class DirectionFinder:
             return self._carry_patterns(typed.axis, "given", knows_holder_sense=True)
         reading = next(readings.list_readings(typed, fit.axis))
         corrected = self._carry_patterns(reading.notes.axis, "parallax", reading.keeps_holder_sense)
-        return _add_remark(corrected, _describe_reading(reading))
+        return corrected.with_remark(_describe_reading(reading))
+
+    def count_anticlockwise(self, directions: Directions) -> Directions | None:
+        """Return what typed directions mean in the other sense, if that gives another parallax."""
+        notes = directions.notes
+        if directions.axis_source != "given" or self.recorded.patterns is not None:
+            return None
+        mirrored = notes.anticlockwise(-notes.beta_sign if notes.has_two_tilts else notes.beta_sign)
+        if mirrored.axis.is_near(notes.axis, readings.SAME_AXIS_DEG):
+            return None
+        reading = readings.Reading(mirrored, readings.ANTICLOCKWISE)
+        try:
+            return self._orient(mirrored, "parallax").with_remark(_describe_reading(reading))
+        except MisfitError:
+            return None
 
     def adjust(self, directions: Directions, angle: float) -> Directions:
         """Return directions whose fitted axis the traced lines have rotated by a small angle."""
@@ -187,10 +210,10 @@ class DirectionFinder:
         by_arrows = readings.fit_axes_to_arrows(typed, self.crystal, wavelength)
         if len(by_arrows) == 1:
             return self._orient(typed.with_axis(by_arrows[0]), "arrows", knows_sense=False)
-        fit = self._fit_axis(typed)
+        fit = self.fit_axis(typed)
         if not fit.is_sure and (axis := self._choose_axis(by_arrows)):
             directions = self._orient(typed.with_axis(axis), "arrows", knows_sense=False)
-            return _add_remark(directions, _describe_doubt(fit))
+            return directions.with_remark(_describe_doubt(fit))
         _require_axis(fit)
         try:
             directions = self._orient(typed.with_axis(fit.axis), "parallax", knows_sense=False)
@@ -201,13 +224,13 @@ class DirectionFinder:
             raise ValueError(
                 f"{misfit} The axis was fitted to the images. {ASK_FOR_AXIS}"
             ) from None
-        return _add_remark(directions, _describe_doubt(fit))
+        return directions.with_remark(_describe_doubt(fit))
 
     def _reread(
         self, notes: Notes, fit: AxisFit | None = None, n_readings: int | None = None
     ) -> Directions | None:
         """Return the likeliest reading of the notes that fits both the parallax and the crystal."""
-        fit = fit or self._fit_axis(notes)
+        fit = fit or self.fit_axis(notes)
         if not fit.is_sure:
             return None
         fitting = []
@@ -218,7 +241,7 @@ class DirectionFinder:
             except MisfitError:
                 continue
             directions = replace(directions, knows_arrow_sense=reading.keeps_arrow_sense)
-            fitting.append(_add_remark(directions, _describe_reading(reading)))
+            fitting.append(directions.with_remark(_describe_reading(reading)))
         max_chi2 = min((each.orientations.chi2 for each in fitting), default=0) + SAME_FIT_CHI2
         return next((each for each in fitting if each.orientations.chi2 < max_chi2), None)
 
@@ -230,15 +253,15 @@ class DirectionFinder:
             # A single typed angle stands for either sense of beta, which the patterns tell.
             axis = Axis(typed.holder_axis, min(typed.beta_sign, in_patterns.beta_sign))
             return self._carry_patterns(axis, "given", knows_holder_sense=True)
-        fit = self._fit_axis(in_patterns, keeps_beta_sign=True)
+        fit = self.fit_axis(in_patterns, keeps_beta_sign=True)
         if not fit.is_sure and self.recorded.pattern_rotation is not None:
             axis = in_patterns.rotated(self.recorded.pattern_rotation).axis
             return self._carry_patterns(axis, "arrows", knows_holder_sense=False)
         if not fit.is_sure:
-            fit = max(fit, self._fit_axis(in_patterns), key=lambda each: each.margin)
+            fit = max(fit, self.fit_axis(in_patterns), key=lambda each: each.margin)
         axis = _require_axis(fit).axis
         directions = self._carry_patterns(axis, "parallax", knows_holder_sense=False)
-        return _add_remark(directions, _describe_doubt(fit))
+        return directions.with_remark(_describe_doubt(fit))
 
     def _carry_patterns(self, axis: Axis, source: str, knows_holder_sense: bool) -> Directions:
         """Return the indexing of the patterns in the frame of images with some axis."""
@@ -294,11 +317,6 @@ class DirectionFinder:
             views, pixel_size, list(map(typed.with_axis, axes)), groups, marks
         )
 
-    def _fit_axis(self, notes: Notes, keeps_beta_sign: bool = False) -> AxisFit:
-        views, pixel_size, *_ = self.detect()
-        groups = group_images(notes.g @ self.crystal.reciprocal)
-        return fit_holder_axis(views, pixel_size, notes, groups, keeps_beta_sign)
-
 
 def _require_axis(fit: AxisFit) -> AxisFit:
     if not fit.is_usable:
@@ -307,10 +325,6 @@ def _require_axis(fit: AxisFit) -> AxisFit:
             f"takes many lines, or tilts about two axes. {ASK_FOR_AXIS}"
         )
     return fit
-
-
-def _add_remark(directions: Directions, remark: str) -> Directions:
-    return replace(directions, remarks=(*directions.remarks, remark)) if remark else directions
 
 
 def _describe_doubt(fit: AxisFit) -> str:

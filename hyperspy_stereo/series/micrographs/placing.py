@@ -13,7 +13,10 @@ from hyperspy_stereo.multiview.validation import measure_axis_error
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder, Directions
 from hyperspy_stereo.series.remarks import Remarks
 
-MIN_TRUSTED_COVERAGE = 0.75  # fraction of the detected curves, below which the axis is searched
+# Fractions of the detected curves. An axis that is 30° off still explains up to 0.9 of them.
+MIN_TRUSTED_COVERAGE = 0.93  # below it, the axis is searched
+MIN_DOUBTING_GAIN = 0.03  # from which directions that count the other way are named as a cause
+MAX_CORRECTING_RATIO = 0.6  # of what they leave unexplained, below which they are taken
 MAX_KEPT_AXIS_ERROR_DEG = 3.0  # of a fitted axis; beyond it, the lines are traced again
 
 
@@ -34,6 +37,16 @@ class Attempt(NamedTuple):
             and geometry.coverage >= MIN_TRUSTED_COVERAGE
             and abs(measure_axis_error(geometry)) <= MAX_AXIS_ERROR_DEG
         )
+
+    @property
+    def coverage(self) -> float:
+        """The fraction of the curves of the placed images that is explained."""
+        return self.outcome.coverage if isinstance(self.outcome, Geometry) else 0.0
+
+    @property
+    def n_placed(self) -> int:
+        """The number of images that are placed."""
+        return len(self.outcome.images) if isinstance(self.outcome, Geometry) else 0
 
 
 def place_series(
@@ -61,8 +74,12 @@ def place_series(
         return Attempt(trial, geometry, remarks)
 
     attempt = trace(directions)
-    if not attempt.is_convincing and (corrected := finder.reconsider(directions)):
-        attempt = trace(corrected)
+    if not attempt.is_convincing:
+        fit = finder.fit_axis(directions.notes)
+        if corrected := finder.reconsider(directions, fit):
+            attempt = trace(corrected)
+        elif not fit.is_sure and (mirrored := finder.count_anticlockwise(directions)):
+            attempt = _compare_senses(attempt, trace(mirrored))
     directions, geometry, remarks = attempt
     if directions.axis_source == "given" or not isinstance(geometry, Geometry):
         return attempt
@@ -74,3 +91,23 @@ def place_series(
         return trace(directions)
     rotations = directions.orientations.rotations[geometry.notes_of]
     return Attempt(directions, replace(geometry, rotations=rotations), remarks)
+
+
+def _compare_senses(as_noted: Attempt, anticlockwise: Attempt) -> Attempt:
+    """Return the attempt whose directions count in the sense that the traced lines prefer.
+
+    Mirrored notes fit the crystal as well as right ones, and the few lines of a small area do not
+    tell the axis by themselves. But they do tell which of two axes explains them better.
+    """
+    gain = anticlockwise.coverage - as_noted.coverage
+    if gain < MIN_DOUBTING_GAIN or anticlockwise.n_placed < as_noted.n_placed:
+        return as_noted
+    is_clear = 1 - anticlockwise.coverage < MAX_CORRECTING_RATIO * (1 - as_noted.coverage)
+    if is_clear and anticlockwise.n_placed == len(as_noted.directions.notes):
+        return anticlockwise
+    remark = (
+        f"The traced lines explain {as_noted.coverage:.0%} of the lines in the images, and "
+        f"{anticlockwise.coverage:.0%} if the noted directions are mirrored. The notes are kept. "
+        "Check that holder_axis and g_azimuth count clockwise from the right of the image."
+    )
+    return as_noted._replace(directions=as_noted.directions.with_remark(remark))
