@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +20,7 @@ from hyperspy_stereo.joint_fit.placing import NoOverlapError
 from hyperspy_stereo.joint_fit.result.estimates import warn_if_poor
 from hyperspy_stereo.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
+from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.by_hand.threshold import check_probability
@@ -297,6 +299,8 @@ def reconstruct_series(
             )
         if network.series is not None:
             _judge_network(network, remarks)
+            n_typed = sum(hint is not None for hint in chain(*given))
+            network.note(Series=series_record(network) | {"are_indices_typed": n_typed >= 2})
         arguments = settings | {"refine": refine, "microscope": microscope}
         arguments["lines_without_depth"] = lines_without_depth or None
         arguments["keep_look_alikes"] = keep_look_alikes or None

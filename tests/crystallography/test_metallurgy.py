@@ -9,6 +9,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.plotting.metallurgy.projection import choose_view
+from hyperspy_stereo.warning_classes import defer_warnings
 from tests.crystal.cif_files import FILES, write_cif
 
 ORIGIN = (0, 0, 0)
@@ -78,6 +79,18 @@ def test_an_arm_keeps_its_vector_if_it_runs_on_into_another_line():
 def test_a_straight_line_has_the_plane_of_itself_and_its_vector(direction, expected):
     table = drawn([((1, -1, 0), ORIGIN, direction)]).dislocation_table()
     assert list(table.loc[0, ["plane", "glide", "screw", "edge"]]) == expected
+
+
+@pytest.mark.parametrize("is_typed", [False, True])
+def test_a_load_warns_of_indices_that_the_package_has_chosen(is_typed):
+    network = drawn([((1, 0, -1), ORIGIN, (1, -2, 1))])
+    record = {"g": ["", "(200)"], "zone_axis": ["", "[011]"], "kind": "images"}
+    network.note(Series=record | {"indexed_by": "patterns", "are_indices_typed": is_typed})
+    with defer_warnings() as log:
+        network.slip_table()
+        assert not log.categories
+        network.slip_table(load=(0, 0, 1))
+    assert ["image 2 has g = (200)" in text for text in log.categories] == [True] * (not is_typed)
 
 
 def test_areas_are_pooled_in_the_indices_of_their_grain():

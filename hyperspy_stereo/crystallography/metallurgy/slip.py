@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -26,7 +27,10 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MAX_MISORIENTATION_DEG = 5.0  # between two areas of one grain
 COLUMNS = ("burgers", "plane", "lines", "length", "fraction", "density", "density_error")
@@ -114,6 +118,8 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
     first = areas[0].network
     frame = frame_with_planes(first, "slip_table")
     direction = None if load is None else frame.direction(load, "load")
+    if direction is not None:
+        _warn_of_chosen_indices(first)
     by_area = [_lengths_by_system(area) for area in areas]
     volumes = np.array([searched_volume(area.network)[0] for area in areas])
     volumes *= METRES.get(first.units, 1.0) ** 2
@@ -142,6 +148,22 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
     table = pd.DataFrame(rows, columns=COLUMNS if load is None else [*COLUMNS, "schmid"])
     table["fraction"] = table.length / table.length.sum()
     return table
+
+
+def _warn_of_chosen_indices(network: DislocationNetwork) -> None:
+    """Warn if a load refers to one of several equivalent indexings that the user did not choose."""
+    record = series_record(network)
+    if record.get("are_indices_typed", record.get("indexed_by") != "patterns"):
+        return
+    first = next(index for index, g in enumerate(record["g"]) if g)
+    warnings.warn(
+        "The Schmid factors hold only if the load is given in the indices that the package has "
+        f"chosen among equivalent ones: {name_recording(network, first)} has g = "
+        f"{record['g'][first]} near the zone axis {record['zone_axis'][first]}. That choice "
+        "depends on the order of the files. To use your own indices, give two different g.",
+        CalibrationWarning,
+        stacklevel=5,
+    )
 
 
 def _estimate_error(areas: Sequence[Area], by_line: list[np.ndarray], volumes: np.ndarray) -> float:
