@@ -5,9 +5,8 @@ from __future__ import annotations
 import hashlib
 import re
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from functools import cache, partial
+from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -19,8 +18,6 @@ from numba.extending import register_jitable
 _PREFIX = f"{__package__}."
 # Signs that the functions of a file can become a part of a kernel.
 _KERNEL_CODE = re.compile(rb"@compiled|from numba|import numba|contrast\.lanes")
-# Their kernels have signatures, which makes numba compile all of them during the first import.
-_EAGER_LIBRARIES = ("orix.", "diffsims.")
 
 
 def compiled(**options: Any) -> Callable[[Callable], Callable]:
@@ -53,36 +50,6 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
 def compiled_part(**options: Any) -> Callable[[Callable], Callable]:
     """Decorate a function that only compiled code calls; it is kept as a part of its callers."""
     return register_jitable(**_known({"inline": "never"} | options))
-
-
-@contextmanager
-def deferred_compilation() -> Iterator[None]:
-    """Let orix and diffsims, if they are imported meanwhile, compile each kernel at its first call.
-
-    Otherwise the first import of pyxem spends half a minute on kernels that few sessions call.
-    """
-    originals = {name: getattr(numba, name) for name in ("jit", "njit")}
-    for name, original in originals.items():
-        setattr(numba, name, partial(_decorate_lazily, original))
-    try:
-        yield
-    finally:
-        for name, original in originals.items():
-            setattr(numba, name, original)
-
-
-def _decorate_lazily(jit: Callable, *arguments: Any, **options: Any) -> Callable:
-    """Call a decorator of numba, but without the signature for a function of an eager library."""
-    has_signature = len(arguments) == 1 and isinstance(arguments[0], str)
-    if not has_signature:
-        return jit(*arguments, **options)
-
-    def decorate(function: Callable) -> Callable:
-        if str(function.__module__).startswith(_EAGER_LIBRARIES):
-            return jit(**options)(function)
-        return jit(*arguments, **options)(function)
-
-    return decorate
 
 
 def _known(options: dict[str, Any]) -> dict[str, Any]:

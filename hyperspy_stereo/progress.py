@@ -110,6 +110,10 @@ def running_clock(activity: str, show: bool = True) -> Iterator[None]:
     stream = sys.stdout if hasattr(sys.stdout, "parent_header") else sys.stderr
     start = time.monotonic()
     text = ""
+    compiling: list[str] = []  # the library whose function numba compiles, if any
+
+    def note(library: str | None) -> None:
+        compiling[:] = [library] if library else []
 
     def draw() -> None:
         nonlocal text
@@ -119,12 +123,13 @@ def running_clock(activity: str, show: bool = True) -> Iterator[None]:
         if bars := _find_drawn_bars():
             bars[0].refresh()
         else:
-            text = f"{activity} ... {seconds:.0f} s"
+            remark = "".join(f", compiling {name} (first call only)" for name in compiling)
+            text = f"{activity} ... {seconds:.0f} s{remark}".ljust(len(text))
             print(text, end="\r", file=stream, flush=True)
 
     token = _has_clock.set(True)
     try:
-        with _redrawing(draw), _watching_compiler(lambda _: None):
+        with _redrawing(draw), _watching_compiler(note):
             yield
     finally:
         _has_clock.reset(token)
@@ -147,10 +152,12 @@ class _WhileCompiling(event.Listener):
         self._depth = 0
         self._was_collecting = False
 
-    def on_start(self, _: event.Event) -> None:
+    def on_start(self, compilation: event.Event) -> None:
         self._depth += 1
         if self._depth == 1:
-            self._describe(COMPILING)
+            function = getattr(compilation.data.get("dispatcher"), "py_func", None)
+            module = getattr(function, "__module__", None) or "numba"
+            self._describe(module.partition(".")[0])
             # Its many small objects would have all those of PyTorch and HyperSpy searched again.
             self._was_collecting = gc.isenabled()
             gc.disable()
@@ -170,7 +177,10 @@ class _WhileCompiling(event.Listener):
 
 @contextmanager
 def _watching_compiler(describe: Callable[[str | None], None]) -> Iterator[None]:
-    """Pause the garbage collector whenever numba compiles, and `describe` that activity."""
+    """Pause the garbage collector whenever numba compiles, and `describe` whose code that is.
+
+    It is told the name of a package, and None at the end.
+    """
     listener = _WhileCompiling(describe)
     try:
         with event.install_listener("numba:compile", listener):
@@ -188,7 +198,7 @@ def stages(
     token = _running.set(job)
     redrawing = _redrawing(job._bar.refresh) if show else nullcontext()
     try:
-        with _watching_compiler(job.describe), redrawing:
+        with _watching_compiler(lambda name: job.describe(name and COMPILING)), redrawing:
             yield job
         job._bar.n = job._starts[-1]
         job._bar.bar_format = BAR_FORMAT

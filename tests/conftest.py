@@ -12,7 +12,6 @@ import pytest
 
 from hyperspy_stereo import geometry as g
 from hyperspy_stereo import progress
-from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.lines import DislocationNetwork
 
 os.environ.setdefault("MPLBACKEND", "agg")
@@ -25,6 +24,7 @@ ORDER = (
     *("tests/browser", "tests/test_documented_co", "notebooks", "tests/multiview"),
     *("hyperspy_stereo/datasets", "hyperspy_stereo/signals", "tests/test_", "tests", ""),
 )
+OVERRIDDEN_IN_XDIST = ("_split_scope", "_reschedule", "_pending_of")
 
 
 def pytest_addoption(parser):
@@ -36,12 +36,6 @@ def pytest_configure():
     # for garbage after every 700 new ones.
     gc.set_threshold(20_000)
     progress.CLOCK_DELAY_SECONDS = 3600  # what a test prints must not depend on its speed
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_collection():
-    with deferred_compilation():  # some tests import orix before the package does
-        return (yield)
 
 
 def pytest_collection_finish():
@@ -60,6 +54,10 @@ def pytest_collection_modifyitems(config, items):
 def pytest_xdist_make_scheduler(config, log):
     """Keep each folder in one process: they compile different kernels, and share numba's cache."""
     from xdist.scheduler import LoadScopeScheduling
+
+    # These are private. Where xdist has renamed them, its own scheduler is slower, but right.
+    if not all(hasattr(LoadScopeScheduling, name) for name in OVERRIDDEN_IN_XDIST):
+        return None
 
     class ByFolder(LoadScopeScheduling):
         def _split_scope(self, nodeid):

@@ -10,7 +10,7 @@ import numba
 import pytest
 
 import hyperspy_stereo
-from hyperspy_stereo.compiled import compiled, deferred_compilation
+from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.progress import COMPILING, running_clock, stages, watched_by
 
 INNER = """
@@ -104,26 +104,6 @@ def test_a_function_runs_where_no_cache_can_be_written(monkeypatch):
 
     monkeypatch.setattr("numba.core.caching._CacheLocator.ensure_cache_path", refuse)
     assert compiled()(lambda x: x + 1)(1) == 2
-
-
-@pytest.mark.parametrize(("module", "n_compiled"), [("orix.quaternion", 0), ("another", 1)])
-def test_only_the_kernels_of_the_eager_libraries_wait_for_their_first_call(module, n_compiled):
-    def double(x):
-        return 2 * x
-
-    double.__module__ = module
-    with deferred_compilation():
-        kernel = numba.njit("float64(float64)")(double)
-    assert len(kernel.signatures) == n_compiled
-    double.__module__ = __name__
-    assert kernel(1.5) == 3
-
-
-def test_numba_is_restored_after_a_failed_import():
-    originals = numba.jit, numba.njit
-    with pytest.raises(ImportError), deferred_compilation():
-        raise ImportError
-    assert (numba.jit, numba.njit) == originals
 
 
 def test_a_job_within_a_clock_leaves_the_collector_running():

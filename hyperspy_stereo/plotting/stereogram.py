@@ -7,14 +7,15 @@ from typing import TYPE_CHECKING, Any
 
 import matplotlib.pyplot as plt
 import numpy as np
+from hyperspy.api import preferences
 from matplotlib.collections import LineCollection
 from matplotlib.colors import to_rgba
 
-from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
 from hyperspy_stereo.plotting.style import OKABE_ITO
+from hyperspy_stereo.progress import running_clock
 
 if TYPE_CHECKING:
     from orix.plot import StereographicPlot
@@ -63,7 +64,7 @@ def plot_stereogram(
     >>> plot_stereogram(network.in_crystal(foil)).name
     'stereographic'
     """
-    with deferred_compilation():
+    with running_clock("Importing orix", preferences.General.show_progressbar):
         import orix.plot  # noqa: F401 - registers the projection
         from orix.vector import Vector3d
 

@@ -13,7 +13,6 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import record_of, sources_of
@@ -56,7 +55,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
-with warnings.catch_warnings(), checks.clock("Importing pyxem"), deferred_compilation():
+with warnings.catch_warnings(), checks.clock("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D

@@ -9,11 +9,10 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.lines.network import drawn_along
 from hyperspy_stereo.plotting import overlay
+from hyperspy_stereo.plotting.annotated.palette import UNNAMED, colour_of_vector
 from hyperspy_stereo.plotting.network_scene import for_both_eyes
-from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
 from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 
@@ -95,12 +94,11 @@ def _panels(shape: tuple[int, int], *titles: str) -> tuple[Figure, Axes, Axes]:
 @plain_style
 def crystal_page(crystal: CrystalLines) -> tuple[bytes, str]:
     """Stereogram as PNG, and a table of directions, planes and Burgers vectors in HTML."""
-    with deferred_compilation():
-        import orix.plot  # noqa: F401 - registers the projection
+    import orix.plot  # noqa: F401 - registers the projection
 
     candidates = crystal.burgers_candidates()
     names = sorted(set(candidates.candidate[candidates.left == 1]))
-    colours = {name: NAME_COLOURS[i % len(NAME_COLOURS)].lower() for i, name in enumerate(names)}
+    colours = {name: colour_of_vector(name).lower() for name in names}
     figure = new_figure(380 / 96, 380 / 96, 96, layout="constrained")
     ax = figure.add_subplot(projection="stereographic")
     crystal.plot_stereogram(ax, c=[colours.get(c, UNNAMED) for c in candidates.candidate])

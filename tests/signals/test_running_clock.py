@@ -4,7 +4,9 @@ import io
 import time
 
 import dask
+import numba
 import pytest
+from numba.core import event
 from tqdm import tqdm
 
 from hyperspy_stereo import progress
@@ -61,3 +63,11 @@ def test_it_pauses_while_dask_draws_its_bar(capsys):
     printed = capsys.readouterr()
     assert "Completed" in printed.out
     assert printed.err == ""
+
+
+def test_the_clock_names_the_library_that_numba_compiles(monkeypatch):
+    monkeypatch.setattr("sys.stderr", shown := io.StringIO())
+    kernel = numba.njit(lambda x: x)
+    kernel.py_func.__module__ = "orix.quaternion"
+    with running_clock("Importing"), event.trigger_event("numba:compile", {"dispatcher": kernel}):
+        wait_for(lambda: "compiling orix (first call only)" in shown.getvalue())

@@ -1,4 +1,4 @@
-"""Make the picture of the geometry: ``python docs/make_geometry_picture.py``."""
+"""Make the picture of the geometry: ``python docs/drawing/make_geometry_picture.py``."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from matplotlib.patches import Circle, FancyArrowPatch, Polygon, Rectangle
 
 from hyperspy_stereo.plotting.style import EYES
 
-TARGET = Path(__file__).parent / "pictures" / "geometry.png"
+TARGET = Path(__file__).parents[1] / "pictures" / "geometry.png"
 (LEFT, RIGHT), INK, PALE = EYES, "#222222", "#e8eaee"
 SLOPE = 0.34  # of the rays of the two views, ten times what a microscope has
 FOCUS, DEPTH, TOP, BOTTOM = 0.0, 0.55, -1.0, 1.0

@@ -1,4 +1,4 @@
-"""Make the pictures of the pages: ``python docs/make_pictures.py``."""
+"""Make the pictures of the pages: ``python docs/drawing/make_pictures.py``."""
 
 import shutil
 import tempfile
@@ -47,7 +47,7 @@ from hyperspy_stereo.training.recipe.physical import scene_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE
 from hyperspy_stereo.widgets import ContrastCase
 
-HERE = Path(__file__).parent / "pictures"
+HERE = Path(__file__).parents[1] / "pictures"
 CASE = ContrastCase(shape=(72, 96))
 
 

@@ -1,4 +1,4 @@
-"""Make the picture of the two calibrations: ``python docs/make_handedness_picture.py``."""
+"""Make the picture of the two calibrations: ``python docs/drawing/make_handedness_picture.py``."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from matplotlib.patches import Arc, FancyArrowPatch, Polygon, Rectangle
 
 from hyperspy_stereo.multiview.notes.notes import Notes
 
-TARGET = Path(__file__).parent / "pictures" / "handedness.png"
+TARGET = Path(__file__).parents[1] / "pictures" / "handedness.png"
 INK = "#222222"
 GREY = "#a9b0bc"
 PALE = "#f1f2f5"

@@ -7,7 +7,7 @@ import numpy as np
 
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 
-PICTURES = Path(__file__).parent / "pictures"
+PICTURES = Path(__file__).parents[1] / "pictures"
 
 scan, truth = load_demo_scan()
 lines = scan.reconstruct(defocus_sign=1)

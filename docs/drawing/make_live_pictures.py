@@ -1,4 +1,4 @@
-"""Make the picture of the detectors to drag: ``python docs/make_live_pictures.py``."""
+"""Make the picture of the detectors to drag: ``python docs/drawing/make_live_pictures.py``."""
 
 from pathlib import Path
 
@@ -9,7 +9,7 @@ matplotlib.use("agg")
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.simulation import simulate_scan
 
-HERE = Path(__file__).parent / "pictures"
+HERE = Path(__file__).parents[1] / "pictures"
 
 
 def calibrated_scan() -> Diffraction4DStereo:

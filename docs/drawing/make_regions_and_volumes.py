@@ -13,7 +13,7 @@ from PIL import Image
 from benchmarks.columns.regions import GRAINS, polycrystal
 from benchmarks.particles.changing import PARTICLES, SCHEMES, SIDE, WINDOW, recorded
 
-PICTURES = Path(__file__).parent / "pictures"
+PICTURES = Path(__file__).parents[1] / "pictures"
 
 
 def save(figure, name):

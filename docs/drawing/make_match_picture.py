@@ -1,10 +1,10 @@
-"""Draw calibration and match of the demo's scan: ``python docs/make_match_picture.py``."""
+"""Draw calibration and match of the demo's scan: ``python docs/drawing/make_match_picture.py``."""
 
 from pathlib import Path
 
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 
-PICTURES = Path(__file__).parent / "pictures"
+PICTURES = Path(__file__).parents[1] / "pictures"
 
 scan, _ = load_demo_scan()
 scan.calibrate_disc().calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")

@@ -8,4 +8,4 @@ from hyperspy_stereo import index_patterns
 
 with TemporaryDirectory() as folder:
     patterns = index_patterns(write_example_patterns(Path(folder)), "Ni", mode="BF-TEM")
-patterns.plot().savefig(Path(__file__).parent / "pictures" / "patterns.png", dpi=110)
+patterns.plot().savefig(Path(__file__).parents[1] / "pictures" / "patterns.png", dpi=110)

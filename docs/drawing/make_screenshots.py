@@ -1,4 +1,4 @@
-"""Screenshots of the widgets in a JupyterLab: ``python docs/make_screenshots.py``.
+"""Screenshots of the widgets in a JupyterLab: ``python docs/drawing/make_screenshots.py``.
 
 Needs Chromium and what the browser tests need.
 """
@@ -12,8 +12,8 @@ from pathlib import Path
 import numpy as np
 from PIL import Image
 
-HERE = Path(__file__).parent
-sys.path.insert(0, str(HERE.parent / "tests" / "browser"))
+DOCS = Path(__file__).parents[1]
+sys.path.insert(0, str(DOCS.parent / "tests" / "browser"))
 
 from headless_chromium import Browser, first_coloured, settled  # noqa: E402
 from served_lab import Lab, run  # noqa: E402
@@ -23,7 +23,7 @@ from hyperspy_stereo.plotting.turntable import palette_sample  # noqa: E402
 DATA = f"""
 import sys, warnings
 warnings.filterwarnings("ignore")
-sys.path.insert(0, {str(HERE)!r})
+sys.path.insert(0, {str(DOCS / "drawing")!r})
 from make_live_pictures import calibrated_scan
 pair = calibrated_scan().virtual_stereo()
 lines = pair.detect_dislocations(method="ridge", show_progressbar=False).reconstruct()
@@ -48,7 +48,7 @@ INSPECT_SERIES = f"""
 from pathlib import Path
 from benchmarks.fields.ground import field_paths, load_field
 from hyperspy_stereo import reconstruct_series
-folder = Path({str(HERE.parent)!r}, "benchmark_data")
+folder = Path({str(DOCS.parent)!r}, "benchmark_data")
 images, given, _ = load_field(field_paths("development", 2, folder)[1])
 editor = reconstruct_series(images, **given).inspect(images).select(10)
 """
@@ -66,7 +66,7 @@ def save(picture: np.ndarray, name: str) -> None:
     image = Image.fromarray(pixels).quantize(palette=palette, dither=Image.Dither.NONE)
     buffer = io.BytesIO()
     image.save(buffer, "png", optimize=True)
-    (HERE / "pictures" / name).write_bytes(buffer.getvalue())
+    (DOCS / "pictures" / name).write_bytes(buffer.getvalue())
 
 
 def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
@@ -80,7 +80,7 @@ def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
     time.sleep(6)
     # A palette would lose the greys of the image among the colours of the lines.
     pixels = np.rint(255 * settled(page, page.box(output))).astype(np.uint8)
-    Image.fromarray(pixels).save(HERE / "pictures" / f"{name}.png", optimize=True)
+    Image.fromarray(pixels).save(DOCS / "pictures" / f"{name}.png", optimize=True)
 
 
 def main() -> None:

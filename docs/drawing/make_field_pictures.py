@@ -1,6 +1,6 @@
 """Draw the check by prediction and the evidence for some vectors of a simulated field.
 
-PYTHONPATH=. python docs/make_field_pictures.py
+PYTHONPATH=. python docs/drawing/make_field_pictures.py
 """
 
 from pathlib import Path
@@ -10,7 +10,7 @@ from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples
 from hyperspy_stereo.datasets.demo_images import FIELD_FOLDER
 
-PICTURES = Path(__file__).parent / "pictures"
+PICTURES = Path(__file__).parents[1] / "pictures"
 FIELD = 1
 N_LINES = 3
 

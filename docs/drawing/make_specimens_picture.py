@@ -1,6 +1,6 @@
 """Draw the faults of one simulated specimen, and the loops of another.
 
-PYTHONPATH=. python docs/make_specimens_picture.py
+PYTHONPATH=. python docs/drawing/make_specimens_picture.py
 """
 
 from pathlib import Path
@@ -13,7 +13,7 @@ from benchmarks.fields.ground import load_field
 from benchmarks.specimens.ground import specimen_path
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 
-PICTURE = Path(__file__).parent / "pictures" / "specimens.png"
+PICTURE = Path(__file__).parents[1] / "pictures" / "specimens.png"
 FAULTED, IRRADIATED = 1, 2
 SIZE_INCHES = 4.6, 5.2
 

@@ -3,7 +3,7 @@
 import tomllib
 from pathlib import Path
 
-DOCS = Path(__file__).parent
+DOCS = Path(__file__).parents[1]
 WIDTH, FLOOR_HEIGHT, GAP = 720, 44, 8  # px
 COLOURS = [
     *("#fde9c8", "#fbdcc4", "#f9d5c9", "#f7cfd0", "#e6e6e6", "#f5d5de", "#f1d9ea"),

@@ -1,4 +1,4 @@
-"""Make ``pictures/detector_places.png``: ``python docs/make_detector_picture.py``.
+"""Make ``pictures/detector_places.png``: ``python docs/drawing/make_detector_picture.py``.
 
 One simulated scan, seen through slits at five distances from the Kikuchi line.
 """
@@ -52,7 +52,7 @@ def main() -> None:
         ax.imshow(stretch(image), cmap="gray", interpolation="nearest")
         ax.set(xticks=[], yticks=[])
         ax.set_title(f"{PLACES[k] * mrad:+.0f} mrad" if PLACES[k] else "on the Kikuchi line")
-    figure.savefig(Path(__file__).parent / "pictures" / "detector_places.png", dpi=90)
+    figure.savefig(Path(__file__).parents[1] / "pictures" / "detector_places.png", dpi=90)
 
 
 if __name__ == "__main__":

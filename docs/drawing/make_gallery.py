@@ -1,4 +1,4 @@
-"""Run the code of the gallery and save its pictures: ``python docs/make_gallery.py``.
+"""Run the code of the gallery and save its pictures: ``python docs/drawing/make_gallery.py``.
 
 The value of a block's last line is what its picture shows.
 """
@@ -28,7 +28,7 @@ from hyperspy_stereo.simulation.particles import (
 )
 from hyperspy_stereo.widgets.view3d import View3D
 
-HERE = Path(__file__).resolve().parent
+DOCS = Path(__file__).resolve().parents[1]
 PART = re.compile(r"```python\n(.*?)```|\]\((pictures/gallery/\S+)\)", re.DOTALL)
 DPI = 88
 LARGEST = 145_000  # bytes; above it a palette is used
@@ -64,16 +64,16 @@ def main() -> None:
     names = {"s": calibrated_scan(), "images": segments()}
     load_demo_scan()[0].save("nickel.hspy")
     value = None
-    for code, image in PART.findall((HERE / "gallery.md").read_text("utf-8")):
+    for code, image in PART.findall((DOCS / "gallery.md").read_text("utf-8")):
         if code:
             value = shown(code, names)
             continue
         picture = picture_of(value)
-        picture.save(HERE / image, optimize=True)
-        if (HERE / image).stat().st_size > LARGEST:
+        picture.save(DOCS / image, optimize=True)
+        if (DOCS / image).stat().st_size > LARGEST:
             # Rare colours are those of lines and axes: they have to be in the palette.
             palette = picture.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=2)
-            picture.quantize(palette=palette).save(HERE / image, optimize=True)
+            picture.quantize(palette=palette).save(DOCS / image, optimize=True)
         plt.close("all")
 
 

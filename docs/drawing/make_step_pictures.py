@@ -19,7 +19,7 @@ from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_pro
 from hyperspy_stereo.training.detector.masking import hide_patches
 from hyperspy_stereo.training.recipe.painted import painted_scene
 
-FOLDER = Path(__file__).parent / "pictures"
+FOLDER = Path(__file__).parents[1] / "pictures"
 
 
 def panels(images, **style):

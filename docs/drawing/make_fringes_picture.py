@@ -32,7 +32,7 @@ def main() -> None:
         ax.set_title(title)
         ax.set_axis_off()
     scale_bar(ax, image.shape, truth["step_nm"], "nm")
-    figure.savefig(Path(__file__).parent / "pictures" / "fringes.png")
+    figure.savefig(Path(__file__).parents[1] / "pictures" / "fringes.png")
 
 
 if __name__ == "__main__":
