@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from itertools import pairwise
 from numbers import Integral
@@ -36,9 +35,8 @@ from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
-from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
+from hyperspy_stereo.provenance import WithProvenance, note_rescaling
 from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
     WarningLog,
     set_warnings,
     warnings_of,
@@ -439,23 +437,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         For the lines of a scan, use ``s.inspect(lines)``.
         """
-        from hyperspy_stereo.widgets.line_editor import line_editor
+        from hyperspy_stereo.widgets.inspector.opening import open_editor
 
-        if pair is None or hasattr(pair, "inspect"):
-            raise TypeError(
-                "edit() takes the StereoPair that the lines were found in. The lines of a scan are "
-                "corrected with s.inspect(lines)."
-            )
-        if self.refocused_image is not None:
-            warnings.warn(
-                "This editor shows two views of the light field, and takes the depth of a drawn "
-                "line from them alone. s.inspect(lines) uses the whole scan, and "
-                "lines.inspect(views) all segments.",
-                ImageQualityWarning,
-                stacklevel=2,
-            )
-        own, other = variable_name(self, "lines"), variable_name(pair, "pair")
-        return line_editor(self, pair, f"{own}.edit({other})", path)
+        return open_editor(pair, self, path)
 
     def inspect(
         self,

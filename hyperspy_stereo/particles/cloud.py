@@ -553,7 +553,7 @@ class ParticleCloud(Calibrated, WithProvenance):
 
         See :func:`hyperspy_stereo.plotting.particle_scene.plot_particles`.
         """
-        from hyperspy_stereo.plotting.particle_scene import plot_particles
+        from hyperspy_stereo.plotting import plot_particles
 
         return plot_particles(self, colour=colour, backend=backend, **kwargs)
 
@@ -562,7 +562,7 @@ class ParticleCloud(Calibrated, WithProvenance):
 
         See :func:`hyperspy_stereo.plotting.particle_charts.plot_particle_histogram`.
         """
-        from hyperspy_stereo.plotting.particle_charts import plot_particle_histogram
+        from hyperspy_stereo.plotting import plot_particle_histogram
 
         return plot_particle_histogram(self, column, **kwargs)
 

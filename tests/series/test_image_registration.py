@@ -15,6 +15,7 @@ from hyperspy_stereo.joint_fit.images.face_layers import remove_face_texture
 from hyperspy_stereo.joint_fit.images.placement import Placement
 from hyperspy_stereo.joint_fit.images.registering import Registration, register_images
 from hyperspy_stereo.multiview.notes.orienting import Orientations
+from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
 from hyperspy_stereo.multiview.recorded import RecordedImage
 
 SIDE, STEP, THICKNESS, NOISE = 72, 3.5, 150.0, 0.01
@@ -100,9 +101,14 @@ def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
 
 @pytest.mark.slow
 def test_without_texture_the_lines_give_the_shifts():
-    _, placement, has_face, _ = register(*area(texture=0.0), TRUE)
+    images, detections = area(texture=0.0)
+    geometry = reconstruct_geometry(images, ROTATIONS, np.arange(6) % 3)
+    faces = geometry.faces.scaled(geometry.pixel_size)
+    by_lines = as_area(images).place(geometry.cameras_nm, faces)
+    _, placement, has_face, _ = register(images, detections, by_lines)
     assert not has_face.any()
-    assert placement is TRUE
+    assert misplacement_nm(UNSHIFTED) > 5 * STEP
+    assert misplacement_nm(placement) < STEP / 2
 
 
 @pytest.mark.slow

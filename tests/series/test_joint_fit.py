@@ -135,15 +135,20 @@ def after_seeking_the_third_arm():
 
 
 @pytest.mark.slow
-def test_one_round_mostly_finds_a_missing_arm(monkeypatch):
-    """The trials are random: about six rounds in seven close the junction."""
+def test_two_rounds_mostly_find_a_missing_arm(monkeypatch):
+    """The trials are random, and close the junction for about three seeds in four."""
     n_closed = 0
     for seed in range(12):
         monkeypatch.setattr(seeker, "RANDOM_SEED", seed)
-        with suppress(AssertionError):
-            assert_is_the_junction(after_seeking_the_third_arm())
-            n_closed += 1
-    assert n_closed >= 6
+        search = JointSearch(junction().with_arms(junction().arms[:2]))
+        for _ in range(2):
+            search.seek_lines()
+            search.choose_topology()
+            with suppress(AssertionError):
+                assert_is_the_junction(search.state)
+                n_closed += 1
+                break
+    assert n_closed >= 8
 
 
 @pytest.mark.slow

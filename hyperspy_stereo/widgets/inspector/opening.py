@@ -1,15 +1,18 @@
-"""Which inspector opens a network on its recordings."""
+"""Which inspector or editor opens a network on its recordings."""
 
 from __future__ import annotations
 
+import warnings
 from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.provenance import stereo_entry
+from hyperspy_stereo.provenance import stereo_entry, variable_name
 from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.widgets.inspector.segment_inspector import SegmentInspector
 from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
+from hyperspy_stereo.widgets.line_editor import LineEditor, line_editor
 
 
 def open_inspector(
@@ -22,5 +25,24 @@ def open_inspector(
     if lines.series is None and stereo_entry(lines, "Detection", "read") == "segments":
         return SegmentInspector(recordings, lines, path, show_progressbar)
     if lines.series is None and isinstance(recordings, StereoPair):  # its lines were matched
-        return lines.edit(recordings, path)
+        return open_editor(recordings, lines, path)
     return SeriesInspector(recordings, lines, path, show_progressbar)
+
+
+def open_editor(pair: Any, lines: DislocationNetwork, path: str | Path | None) -> LineEditor:
+    """Return the editor of lines over the two views that they were found in."""
+    if pair is None or hasattr(pair, "inspect"):
+        raise TypeError(
+            "edit() takes the StereoPair that the lines were found in. The lines of a scan are "
+            "corrected with s.inspect(lines)."
+        )
+    if lines.refocused_image is not None:
+        warnings.warn(
+            "This editor shows two views of the light field, and takes the depth of a drawn "
+            "line from them alone. s.inspect(lines) uses the whole scan, and "
+            "lines.inspect(views) all segments.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    own, other = variable_name(lines, "lines"), variable_name(pair, "pair")
+    return line_editor(lines, pair, f"{own}.edit({other})", path)
