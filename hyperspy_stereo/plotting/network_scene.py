@@ -244,7 +244,7 @@ def network_scene(
     axis_vectors : numpy.ndarray, optional
         (3, 3), the named axes as rows in specimen coordinates; by default x, y, z or the crystal's.
     camera : Camera, optional
-        First view.
+        First view; by default steeper for a wider foil.
     depth_limits : (float, float), optional
         Ends of the colour bar, in the unit of the network; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
@@ -312,7 +312,8 @@ def network_scene(
     # A centre line is known to half a pixel in the image.
     lateral = np.full(len(sigma), 0.5 * fitted_pixel_size(network))
     errors = np.column_stack([lateral, lateral, sigma])
-    bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
+    camera = camera or foil.choose_camera()
+    bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors, camera)
     if images is None:
         pictures: tuple[Picture, ...] = ()
     elif not kind_of(network).has_views:
@@ -333,7 +334,7 @@ def network_scene(
         bars=bars,
         labels=labels,
         pictures=pictures,
-        camera=camera or Camera(),
+        camera=camera,
         title=f"{network.n_lines} dislocation lines",
         units=units,
     )
@@ -358,7 +359,7 @@ def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:
     unnamed = {label for label in labels if not decided(label)}
     rest = "" if not unnamed else SEVERAL if unnamed == {SEVERAL} else "not known"
     values = number[network.line_index] if len(number) else np.zeros(0)
-    return Scalar(values, "Burgers vector", "names", (0.0, 1.0), (*names, rest))
+    return Scalar.of_vectors(values, names, rest)
 
 
 def network_foil(network: DislocationNetwork) -> Foil:

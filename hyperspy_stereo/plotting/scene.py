@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -16,6 +17,12 @@ from scipy.spatial import ConvexHull
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.plotting.annotated.labels import place_axis_names, place_numbers
+from hyperspy_stereo.plotting.annotated.palette import (
+    LINE_COLOURS,
+    NAME_COLOURS,
+    UNNAMED,
+    colour_of_vector,
+)
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.tomography.volume import Volume
 
@@ -132,15 +139,13 @@ class Camera:
         return np.stack([column, row, depth, scale], axis=-1)
 
 
+# The first views of a network, by the thickness of its foil over the width. A wide foil is seen
+# from above, where its lines hide each other least.
+THICKNESS_RATIOS = (0.35, 1.0)
+AZIMUTHS_DEG = (14.0, 24.0)
+ELEVATIONS_DEG = (66.0, 40.0)
+MIN_STEEP_DEG = 50.0  # elevation from which a shadow is so near to its line that it doubles it
 AXIS_COLOURS = (OKABE_ITO["vermilion"], OKABE_ITO["blue"], OKABE_ITO["green"])
-# Neighbouring lines get very different colours; yellow and black are left out because they
-# vanish on white, or look like an outline.
-LINE_COLOURS = [
-    OKABE_ITO[name] for name in ("blue", "vermilion", "green", "purple", "sky", "orange")
-]
-# For more names than six: wine, olive and indigo of P. Tol's muted scheme (SRON/EPS/TN/09-002).
-NAME_COLOURS = [*LINE_COLOURS, "#882255", "#999933", "#332288"]
-UNNAMED = "#9a9a9a"
 NUMBER_LIFT = 0.025  # of the size of the foil, between a line and its number
 MAX_NUMBERS = 256  # more could not be read
 
@@ -175,6 +180,8 @@ class Scalar:
     limits: tuple[float, float]
     # Of the values 0, 1, 2, ... of "names", and of -1 last.
     names: tuple[str, ...] = ()
+    # The colour of each name but the last, if it is fixed.
+    colours: tuple[str, ...] = ()
 
     @property
     def has_bar(self) -> bool:
@@ -186,12 +193,20 @@ class Scalar:
         """Names and their colours as #rrggbb; empty if there are none."""
 
         numbers = [*range(len(self.names) - 1), -1]
-        colours = map(to_hex, rgb_of(numbers, "names", (0, 1)))
+        colours = map(to_hex, replace(self, values=np.array(numbers), cmap="names").rgb())
         return [(name, colour) for name, colour in zip(self.names, colours, strict=False) if name]
 
     def rgb(self) -> np.ndarray:
         """(N, 3) colours, 0..1."""
+        if self.colours:
+            return to_rgba_array([*self.colours, UNNAMED])[self.values.astype(int), :3]
         return rgb_of(self.values, self.cmap, self.limits)
+
+    @classmethod
+    def of_vectors(cls, numbers: np.ndarray, labels: Sequence[str], rest: str) -> Scalar:
+        """Return the scalar of indices into the labels of vectors; -1 has the name `rest`."""
+        colours = tuple(map(colour_of_vector, labels))
+        return cls(numbers, "Burgers vector", "names", (0.0, 1.0), (*labels, rest), colours)
 
 
 def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
@@ -201,7 +216,7 @@ def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
     names = sorted(set(labels) - {""})
     numbers = np.array([names.index(label) if label else -1 for label in labels], float)
     rest = "undecided" if "" in labels else ""
-    return Scalar(numbers[inverse], "Burgers vector", "names", (0.0, 1.0), (*names, rest))
+    return Scalar.of_vectors(numbers[inverse], names, rest)
 
 
 @dataclass(frozen=True)
@@ -345,6 +360,13 @@ class Foil:
         """Its longest side."""
         return float(np.ptp(self.vertices, axis=0).max())
 
+    def choose_camera(self) -> Camera:
+        """Return the direction from which lines in this foil are best seen."""
+        ratio = (self.high - self.low) / np.ptp(self.corners, axis=0).max()
+        azimuth = np.interp(ratio, THICKNESS_RATIOS, AZIMUTHS_DEG)
+        elevation = np.interp(ratio, THICKNESS_RATIOS, ELEVATIONS_DEG)
+        return Camera(round(float(azimuth)), round(float(elevation)))
+
 
 def rectangle(left: float, top: float, right: float, bottom: float) -> np.ndarray:
     """(4, 2): corners in order."""
@@ -408,6 +430,14 @@ class Scene:
     def scalar(self) -> Scalar:
         """The quantity that the colours show now."""
         return self.scalars[self.colour]
+
+    @property
+    def has_shadows(self) -> bool:
+        """Whether the lines cast shadows on the lower surface.
+
+        A shadow would pass for a line from above, or where lines without a vector are grey.
+        """
+        return self.camera.elevation < MIN_STEEP_DEG and "burgers" not in self.scalars
 
     @property
     def numbered_paths(self) -> list[tuple[str, np.ndarray]]:
@@ -478,12 +508,18 @@ def nice_length(about: float) -> float:
 
 
 def axes_and_scale_bar(
-    foil: Foil, units: str, names: tuple[str, str, str], vectors: np.ndarray | None = None
+    foil: Foil,
+    units: str,
+    names: tuple[str, str, str],
+    vectors: np.ndarray | None = None,
+    camera: Camera | None = None,
 ) -> tuple[tuple[Segment, ...], tuple[Label, ...]]:
-    """Three axes and a scale bar next to the foil."""
+    """Three axes and a scale bar next to the foil, as the `camera` of the first view sees it."""
+    camera = camera or Camera()
     x, y = foil.corners.T
     size = float(max(np.ptp(x), np.ptp(y)))
-    arm = 0.13 * size
+    is_steep = camera.elevation >= MIN_STEEP_DEG
+    arm = (0.09 if is_steep else 0.13) * size
     # The foil may be rotated: find its leftmost and its nearest corner in the first view.
     left, near = foil.corners[np.argmin(x - 0.45 * y)], foil.corners[np.argmax(y + 0.45 * x)]
     # Far enough to the left that no axis crosses the box in the first view; z runs downwards.
@@ -491,9 +527,11 @@ def axes_and_scale_bar(
     origin = np.array(
         [left[0] - (0.3 if has_long_names else 0.23) * size, left[1] - 0.4 * arm, foil.high - arm]
     )
+    if is_steep:  # the foil is seen askew, and leaves room at the corners of the picture
+        origin[:2] = x.min() - (0.19 if has_long_names else 0.14) * size, y.min() + 0.17 * size
     rows = np.eye(3) if vectors is None else np.asarray(vectors, dtype=np.float64)
     rows = rows / np.linalg.norm(rows, axis=1, keepdims=True)
-    screen = from_y_up(Camera().axes()[:2])
+    screen = from_y_up(camera.axes()[:2])
     tips = rows @ screen.T
     centres = rows + (place_axis_names(tips, names) - tips) @ screen
     bars, labels = [], []
@@ -503,9 +541,11 @@ def axes_and_scale_bar(
     length = nice_length(0.28 * float(np.ptp(x)))
     # In front of the near edge, where the box leaves room below it.
     end = np.array([near[0] - 0.08 * size, y.max() + 0.07 * size, foil.high])
+    if is_steep:
+        end[:2] = x.min() + 0.08 * size + length, y.max() + 0.05 * size
     start = end - (length, 0, 0)
     start[2] = end[2] = foil.shadows_of(np.array([start, end]))[:, 2].max()
     bars.append(Segment(start, end, "#111111", 5.0))
-    below = (start + end) / 2 + (0, 0.09 * size, 0)
+    below = (start + end) / 2 + (0, (0.05 if is_steep else 0.09) * size, 0)
     labels.append(Label(below, f"{length:g} {units}", "#111111"))
     return tuple(bars), tuple(labels)

@@ -1,20 +1,25 @@
 """Colours that name Burgers vectors, and axes of the crystal."""
 
+import re
 from dataclasses import replace
 
 import numpy as np
 import pytest
-from matplotlib.colors import to_hex
+from matplotlib.colors import to_hex, to_rgba_array
 
 from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystallography.candidates import SEVERAL
+from hyperspy_stereo.plotting.annotated.palette import NAME_COLOURS, UNNAMED, colour_of_vector
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.matplotlib_view import figure_of
 from hyperspy_stereo.plotting.renderers.page import scene_data
-from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED, Scalar, rgb_of
+from hyperspy_stereo.plotting.scene import Scalar, known_burgers, rgb_of
 from hyperspy_stereo.simulation import FoilOrientation, crystal_from_lattice
 from hyperspy_stereo.widgets.reconstruction_pictures import crystal_page
 
+PARTIAL = re.compile(r"±1/6|±1/3\[[-01]+\]")
 IRON = crystal_from_lattice((0.2866, 0.2866, 0.2866, 90, 90, 90), "Im-3m", "Fe")
 FOIL = FoilOrientation(
     replace(IRON, burgers=IRON.burgers[:1]), zone_axis=(0, 0, 1), g=(1, 1, 0), azimuth=90.0
@@ -44,8 +49,8 @@ def test_only_lines_of_one_possible_vector_have_its_colour(known):
     assert [name for name, _ in scalar.legend] == list(scalar.names)
     assert scalar.legend[-1][1] == UNNAMED
     colours = scalar.rgb()[[0, 100, 200]]
-    expected = rgb_of([0.0, 1.0, -1.0], "names", (0, 1))
-    np.testing.assert_array_equal(colours, expected)
+    expected = to_rgba_array([*map(colour_of_vector, scalar.names[:2]), UNNAMED])
+    np.testing.assert_array_equal(colours, expected[:, :3])
     assert scene_data(scene)["scalars"]["burgers"]["legend"] == scalar.legend
 
 
@@ -64,8 +69,8 @@ def test_the_page_lists_the_vectors_that_are_left(known):
     assert picture.startswith(b"\x89PNG")
     assert "several: 1/2[111], 1/2[11-1]" in table
     assert "One g seldom determines" in table
-    for name, number in (("1/2[11-1]", 0.0), ("1/2[111]", 1.0)):
-        colour = to_hex(rgb_of([number], "names", (0, 1))[0])
+    for name in ("1/2[11-1]", "1/2[111]"):
+        colour = to_hex(colour_of_vector(name))
         assert f'<span style="color:{colour}">&#9632;</span> {name}<' in table
 
 
@@ -109,3 +114,27 @@ def test_nine_names_have_nine_colours():
     assert len({tuple(c) for c in rgb_of(np.arange(-1.0, 9), "names", (0, 1))}) == 10
     assert len(NAME_COLOURS) == 9
     assert Scalar(np.zeros(1), "x", "viridis", (0, 1)).legend == []
+
+
+def test_a_vector_keeps_its_colour_among_any_others():
+    frame = CrystalFrame("Ni", 0.352 * np.eye(3))
+    vectors = 0.5 * np.array([(0, 1, -1), (1, 0, 1), (1, 1, 0), (-1, -1, 0)])
+    among_all = known_burgers(vectors, frame).rgb()
+    np.testing.assert_array_equal(among_all[2], among_all[3])
+    for vector, colour in zip(vectors, among_all, strict=True):
+        np.testing.assert_array_equal(known_burgers(vector[None], frame).rgb()[0], colour)
+
+
+@pytest.mark.parametrize("name", ["Ni", "Fe", "Ti"])
+def test_the_gliding_vectors_of_a_metal_have_distinct_colours(name):
+    frame = CrystalFrame("", np.eye(3), name == "Ti").with_slip_of(crystal(name))
+    scalar = known_burgers(np.vstack(frame.slip_vectors), frame)
+    perfect = [colour for label, colour in scalar.legend if not PARTIAL.match(label)]
+    assert len(set(perfect)) == len(perfect) >= 4
+
+
+@pytest.mark.parametrize(("thickness", "is_steep"), [(100, True), (900, False)])
+def test_a_wide_foil_is_seen_from_above_without_shadows(thickness, is_steep):
+    scene = network_scene(DislocationNetwork([[0, 0, 0], [900, 900, thickness]], [0, 0]))
+    assert (scene.camera.elevation > 60) == is_steep
+    assert scene.has_shadows != is_steep

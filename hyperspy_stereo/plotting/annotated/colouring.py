@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.series.answers import label_vectors, list_answers, li
 from hyperspy_stereo.lines.series.depthless import NO_DEPTH, is_planar, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import depths_to_show
+from hyperspy_stereo.plotting.annotated.palette import RARE_COLOURS, colour_of_vector
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
@@ -36,6 +37,7 @@ WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
 CLASS_COLOURS = [
     OKABE_ITO[name] for name in ("orange", "sky", "purple", "green", "yellow", "vermilion")
 ]
+SET_COLOURS = [OKABE_ITO["yellow"], *RARE_COLOURS[::-1]]  # unlike those of common vectors
 MAX_SET_SIZE = 2  # of the sets of vectors that get a colour
 MIN_GAIN = 2  # factor on the number of coloured lines, for which classes are shown instead
 MAX_FULL_WIDTH_LINES = 60
@@ -104,7 +106,9 @@ def _by_set(network: DislocationNetwork) -> Colouring:
     of_lines = [tuple(sorted(label_vectors(each, network.crystal_frame))) for each in answers]
     counts = Counter(labels for labels in of_lines if 0 < len(labels) <= MAX_SET_SIZE)
     commonest = sorted(labels for labels, _ in counts.most_common(len(CLASS_COLOURS)))
-    palette = dict(zip(commonest, CLASS_COLOURS, strict=False))
+    fixed = {labels: colour_of_vector(labels[0]) for labels in commonest if len(labels) == 1}
+    spare = (colour for colour in SET_COLOURS if colour not in fixed.values())
+    palette = {labels: fixed.get(labels) or next(spare) for labels in commonest}
     colours = to_rgba_array([palette.get(labels, UNSURE_COLOUR) for labels in of_lines])
     legend = {"\nor ".join(map(vector_text, labels)): colour for labels, colour in palette.items()}
     if set(of_lines) - palette.keys():

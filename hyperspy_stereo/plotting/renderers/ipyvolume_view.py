@@ -221,7 +221,7 @@ class IpyvolumeFigure:
     def _solids(self) -> list[ipyvolume.Mesh]:
         """Make the mesh of the lines or balls, and that of the shadows of lines on the floor."""
         self._mesh = _mesh(self._vertices, self._triangles, self.scene.scalar.rgb()[self._source])
-        if self.scene.lines is None or self.scene.pictures:
+        if self.scene.lines is None or self.scene.pictures or not self.scene.has_shadows:
             return [self._mesh]
         self._shadow = _mesh(*_shadows(self.scene), SHADOW_COLOUR, SHADOW_OPACITY)
         return [self._mesh, self._shadow]

@@ -154,7 +154,7 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
     # Tubes and particles are rendered as balls, at twice the resolution for smooth edges.
     solids = []
     if lines is not None and len(lines.points):
-        if not shown:
+        if scene.has_shadows and not shown:
             # The shadow on the lower surface shows where a line lies above it. Three widths on
             # top of each other make a soft edge.
             floor = project(foil.shadows_of(lines.points))

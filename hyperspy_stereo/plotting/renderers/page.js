@@ -85,7 +85,7 @@ function lines(cam, paper) {
   gl.uniform2f(u.clip, state.low, state.high);
   gl.uniform1f(u.grey, state.stereo ? 1 : 0); gl.uniform3fv(u.floorPlane, data.foil.floor);
   // A shadow on the lower surface, each pixel once; none on an image.
-  const shadow = !pictures.some(isShown);
+  const shadow = data.has_shadows && !pictures.some(isShown);
   gl.enable(gl.BLEND); gl.enable(gl.STENCIL_TEST); gl.depthMask(false);
   gl.stencilFunc(gl.EQUAL, 0, 1); gl.stencilOp(gl.KEEP, gl.KEEP, gl.INCR);
   gl.uniform1f(u.flatten, 1);

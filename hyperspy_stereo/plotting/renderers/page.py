@@ -82,6 +82,7 @@ def scene_data(scene: Scene) -> dict[str, Any]:
         }
     return {
         **{name: getattr(scene, name) for name in ("title", "units", "colour", "faces")},
+        "has_shadows": scene.has_shadows,
         "camera": asdict(scene.camera),
         "extent": listed(scene.extent),
         "foil": {

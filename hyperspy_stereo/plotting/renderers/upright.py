@@ -31,7 +31,6 @@ def upright(scene: Scene, geometry: ViewGeometry) -> Scene:
     first, second, third = (label.text for label in scene.labels[:3])
     vectors = np.array([moved(bar.end) - moved(bar.start) for bar in scene.bars[:3]])
     names = first, second, third
-    bars, labels = axes_and_scale_bar(
-        changes["foil"], scene.units, names, None if names == SPECIMEN_AXES else vectors
-    )
+    directions = None if names == SPECIMEN_AXES else vectors
+    bars, labels = axes_and_scale_bar(changes["foil"], scene.units, names, directions, scene.camera)
     return replace(scene, bars=bars, labels=labels, **changes)

@@ -103,7 +103,7 @@ def _draw_lines(scene: Scene, ax: Axes, project: Projection, width: float) -> No
     is_end = np.diff(lines.line_index, prepend=-1) + np.diff(lines.line_index, append=-1) != 0
     kept = np.flatnonzero(is_new_step | is_end)
     width *= min(1.0, (40 / (lines.line_index[-1] + 1)) ** 0.3)
-    if not scene.pictures:
+    if scene.has_shadows and not scene.pictures:
         floor = project(scene.foil.shadows_of(lines.points[kept]))[:, :2]
         shadows = np.split(floor, np.flatnonzero(np.diff(lines.line_index[kept])) + 1)
         ax.add_collection(LineCollection(shadows, color="0.5", alpha=0.22, lw=width, zorder=2.2))

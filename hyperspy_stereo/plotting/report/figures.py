@@ -18,7 +18,8 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import choose_recordings, depths_to_show
+from hyperspy_stereo.lines.series.record import choose_recordings, depths_to_show, recording_noun
+from hyperspy_stereo.plotting.annotated.colouring import choose_colour
 from hyperspy_stereo.plotting.annotated.scans import HEADER_INCH, MAX_PANELS, plot_scans
 from hyperspy_stereo.plotting.evidence.figure import plot_evidence
 from hyperspy_stereo.plotting.metallurgy.loop_sizes import plot_loops
@@ -27,6 +28,7 @@ from hyperspy_stereo.plotting.overlay import (
     scale_bar,
     show_image,
     show_refocused,
+    show_series_image,
 )
 from hyperspy_stereo.plotting.report.agreement import plot_agreement
 from hyperspy_stereo.plotting.report.calibration_chart import draw_indexed_pattern, draw_overview
@@ -47,10 +49,32 @@ if TYPE_CHECKING:
 
 DPI = 150
 WIDTH_INCH = 7.0
+LEGEND_INCH = 0.45
 N_MATCH_ROWS = 4
 N_EVIDENCE_ROWS = 3
 OVERLAY_FONT_PT = 7.5
 CHART_FONT_PT = 9.0
+
+
+@plain_style
+def micrograph_html(result: Any) -> str:
+    """Return the image that a result was found in beside the result on it, as HTML."""
+    is_network = hasattr(result, "line_index")
+    if getattr(result, "series", None) is not None and result.series.images:
+        if is_planar(result):
+            return _captioned(*_series_figure(result))
+        caption = f"The first {recording_noun(result)} (left), and the lines on it (right)."
+        return _captioned(_first_recording(result), caption)
+    if getattr(result, "refocused_image", None) is not None:
+        things = "numbered lines with their sense" if is_network else "particles"
+        caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
+        return _captioned(_refocused(result), caption)
+    if is_network and result.source_images is not None:
+        caption = (
+            "The left view (left), and the right view with the lines projected onto it (right)."
+        )
+        return _captioned(_views(result), caption)
+    return ""
 
 
 @plain_style
@@ -105,22 +129,14 @@ def evidence_html(network: Any) -> str:
 
 @plain_style
 def figures_html(result: Any) -> str:
-    """Return a result on its images, and its distributions, as HTML that contains the figures."""
+    """Return a series under each reflection, and the distributions of any result, as HTML."""
     if len(result.points) == 0:
         return ""
     is_network = hasattr(result, "line_index")
     figures = []
-    if getattr(result, "series", None) is not None and result.series.images:
+    has_recordings = getattr(result, "series", None) is not None and result.series.images
+    if has_recordings and not is_planar(result):
         figures.append(_series_figure(result))
-    elif getattr(result, "refocused_image", None) is not None:
-        things = "numbered lines with their sense" if is_network else "particles"
-        caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
-        figures.append((_refocused(result), caption))
-    elif is_network and result.source_images is not None:
-        caption = (
-            "The left view (left), and the right view with the lines projected onto it (right)."
-        )
-        figures.append((_views(result), caption))
     if not (is_network and is_planar(result)):
         figures.append(
             (_histograms(result, is_network), "Distributions of size, depth and its error.")
@@ -256,6 +272,18 @@ def _series_figure(network: Any) -> tuple[Figure, str]:
     with rc_context({"font.size": OVERLAY_FONT_PT}):
         plot_scans(network, True, None, figure, choose_recordings(reflections, n_panels))
     return figure, caption
+
+
+def _first_recording(network: Any) -> Figure:
+    height, width = network.series.images[0].shape
+    figure_height = min(0.5 * WIDTH_INCH * height / width, 6) + LEGEND_INCH
+    figure = new_figure(WIDTH_INCH, figure_height, layout="constrained")
+    bare, drawn = figure.subplots(1, 2)
+    with rc_context({"font.size": OVERLAY_FONT_PT}):
+        show_series_image(bare, network.series, 0)
+        colour = choose_colour(network) if has_vectors(network) else "depth"
+        network.plot_overlay(drawn, colour)
+    return figure
 
 
 def _refocused(result: Any) -> Figure:

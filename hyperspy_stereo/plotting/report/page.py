@@ -7,7 +7,10 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from hyperspy_stereo.crystallography.evidence_table.rows import FOOTNOTES
+from hyperspy_stereo.crystallography.metallurgy.glide import UNKNOWN
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
@@ -25,6 +28,7 @@ from hyperspy_stereo.plotting.report.figures import (
     has_vectors,
     indexed_pattern_html,
     match_html,
+    micrograph_html,
     overview_html,
     prediction_html,
     scene_html,
@@ -99,7 +103,7 @@ def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
     summary = summary_figures(network)
     is_in_space = not is_planar(network)
     overview = scene_html(network) if is_in_space else figures_html(network)
-    results = {"Network": key_figures_html(network, summary) + overview}
+    results = {"Network": micrograph_html(network) + key_figures_html(network, summary) + overview}
     if "classes" in dict(summary) or not is_in_space:
         classes = network.class_table()[["class", "lines", "length", "fraction"]]
         note = f"Lengths are in {network.units}."
@@ -122,8 +126,9 @@ def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
 
 def _cloud_sections(cloud: Any) -> tuple[dict[str, str], dict[str, str]]:
     """Return the same for particles."""
+    summary = html_table("", cloud_figures(cloud))
     results = {
-        "Summary": html_table("", cloud_figures(cloud)) + scene_html(cloud) + figures_html(cloud),
+        "Summary": micrograph_html(cloud) + summary + scene_html(cloud) + figures_html(cloud),
         "Warnings": warnings_html(cloud),
     }
     return results, {"Particles": _table(cloud.to_dataframe(), cloud.units)}
@@ -159,8 +164,9 @@ def _line_tables(network: Any) -> str:
 
 
 def _slip_section(network: Any) -> str:
-    """Return the slip systems with their fractions of the one density."""
+    """Return the slip systems with their fractions of the one density, the longest first."""
     table = network.slip_table()[["burgers", "plane", "lines", "length", "fraction"]]
+    table = table.iloc[np.lexsort([-table.length, table.burgers == UNKNOWN])]
     table = table.assign(fraction=table.fraction.map("{:.0%}".format))
     note = (
         f"Lengths are in {network.units}, within the volume that all {recording_noun(network)}s "
