@@ -47,24 +47,42 @@ IN_STYLE = re.compile(r"(?:@import\s+|url\(\s*)[\"']?((?:https?:)?//[^\"')\s]+)"
 FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
 
 # The cells of the accuracy page that the README repeats, as (beginning of the row, column).
+# Several beginnings stand for the range over these rows.
 DEPTH = "at depth"
 UNSIGNED = "lines with ±b"
 VECTORS_OF_A_SCAN = "lines with signed b"
 CORRECT = "given vectors that are correct"
+MEASURED = ("three, one for each", "with a fourth", "the same without `holder_axis`", "all six")
+SPECIMENS = ("a lamella with", "a steel with", "an alloy with", "irradiated iron")
+PLACED = "automatically"
+CHAIN = "the chain with its defaults"
 README_ROWS = {
-    "four micrographs, **measured**; six model-labelled lines, not blind": [
-        ("with a fourth", "length at its depth")
+    "**published figures**, not blind": [
+        lambda: [read_cell(PLACED, "agree")[0], read_cell(PLACED, "defects found")[-1]],
+        (PLACED, "contradict"),
     ],
-    "eight micrographs, independent simulations": [
-        ("4 independent fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
+    "**a measured series**, in four variants; six model-labelled lines, not blind": [
+        (MEASURED, "length at its depth"),
+        (MEASURED, "the same for a flat network"),
     ],
-    "eight micrographs, own simulations": [
+    "eight micrographs of clean foils, own simulations": [
         ("16 own fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
     ],
-    "one scan with all its views, independent simulations": [
-        ("10 independent", DEPTH),
+    "the same, independent simulations": [
+        ("4 independent fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
+    ],
+    "with ion damage, faults, precipitates or loops, independent simulations": [
+        (SPECIMENS, column) for column in (DEPTH, UNSIGNED, CORRECT)
+    ],
+    "one scan by the chain above, independent simulations": [
+        (CHAIN, DEPTH),
+        (CHAIN, "flat"),
         ("ordinary", VECTORS_OF_A_SCAN),
         ("ordinary", CORRECT),
+    ],
+    "sixteen segments of the same scans": [
+        ("two rings of eight", DEPTH),
+        ("two rings of eight", "flat"),
     ],
 }
 
@@ -260,7 +278,10 @@ def find_row(beginning: str, column: str) -> Row:
     return rows[0]
 
 
-def read_cell(beginning: str, column: str) -> list[str]:
+def read_cell(beginning: str | tuple[str, ...], column: str) -> list[str]:
+    if isinstance(beginning, tuple):
+        figures = sorted((read_cell(each, column)[0] for each in beginning), key=float)
+        return [figures[0], figures[-1]]
     return FIGURE.findall(find_row(beginning, column).cells[column])
 
 
@@ -276,7 +297,8 @@ def check_readme(section: str) -> None:
     for label, *cells in table:
         cells_with_figures = filter(FIGURE.search, cells)
         for cell, source in zip(cells_with_figures, README_ROWS[label], strict=True):
-            assert FIGURE.findall(cell) == read_cell(*source), f"{label!r} repeats {source}"
+            figures = source() if callable(source) else read_cell(*source)
+            assert FIGURE.findall(cell) == figures, f"{label!r} repeats {source}"
     text = " ".join(line for line in lines if not line.startswith("|"))
     assert FIGURE.findall(text) == [], "Only the table repeats figures"
 

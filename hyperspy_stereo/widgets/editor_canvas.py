@@ -14,6 +14,7 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 
 WIDTH_INCH = 5.2
+PX_PER_INCH = 100  # of the page, whatever the screen makes of them
 ZOOM_STEP = 1.4
 MIN_FIELD_PX = 24.0
 DRAG_PX = 4.0  # on the screen: a press that moves farther pans, and is no click
@@ -58,6 +59,14 @@ class EditorCanvas:
         canvas.mpl_connect("motion_notify_event", self._moved)
         canvas.mpl_connect("scroll_event", self._scrolled)
         return canvas
+
+    def resize(self, factor: float) -> None:
+        """Enlarge the figure and its widget by a factor."""
+        self.figure.set_size_inches(factor * self.figure.get_size_inches())
+        if self._is_live:
+            canvas: Any = self.figure.canvas
+            canvas.layout.width = f"{self.figure.get_figwidth() * PX_PER_INCH:.0f}px"
+        self._redraw()
 
     def show(self, lines: list[np.ndarray], boundaries: list[np.ndarray], clicks: list) -> None:
         """Draw lines and boundaries (n, 2), and the clicks that wait for another."""

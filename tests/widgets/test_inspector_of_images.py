@@ -269,7 +269,7 @@ def test_a_click_in_a_second_image_gives_the_depth(editor, network):
             editor.show_scan(0).triangulate(point, 4, STEP * wrong).undo()
 
 
-def test_a_doubtful_line_comes_before_a_doubtful_vector(network, images):
+def test_the_longest_doubt_comes_first(network, images):
     factors = np.array([0.55, 0.85, 1.0])[network.line_index, None]
     network.confidence = np.where(network.line_index == 2, 0.4, 0.9)
     is_best = network.series.probability == network.series.probability.max(axis=1, keepdims=True)
@@ -277,9 +277,21 @@ def test_a_doubtful_line_comes_before_a_doubtful_vector(network, images):
     editor = network.inspect(images)
     assert editor.widget is not None
     assert editor._panel.series_bar.next_doubt.description == "Next doubt (2)"
-    for line, reason in ((2, "the line has a confidence"), (0, "the vector is only 55% probable")):
+    reasons = {2: "the line has a confidence", 0: "the vector is only 55% probable"}
+    for line in sorted(reasons, key=lambda line: -network.line_lengths[line]):
         editor._panel.series_bar.next_doubt.click()
-        assert editor.selected == line and reason in editor._status.value
+        assert editor.selected == line and reasons[line] in editor._status.value
+
+
+@pytest.mark.parametrize(
+    ("room", "side"), [([834, 690], 352), ([1500, 2000], 1018), ([2400, 900], 560)]
+)
+def test_the_image_fills_the_room_of_the_window(editor, room, side):
+    assert editor.widget is not None
+    editor._panel.room.size = room
+    for index in (0, 1):
+        editor.show_scan(index)
+        assert editor._panel.image.figure.bbox.size.max() == pytest.approx(side, abs=1)
 
 
 @pytest.mark.slow

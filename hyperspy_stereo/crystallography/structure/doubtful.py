@@ -35,13 +35,12 @@ MAX_G_DOT_B_ERROR = 0.5
 
 
 def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
-    """Return the reasons by the index of each line: doubtful lines first, then doubtful vectors."""
+    """Return the reasons by the index of each line, the longest first: most is at stake there."""
     of_lines = _collect(_doubt_lines(network))
     of_vectors = _collect(_doubt_vectors(network))
-    probability = series_of(network, "contrast_table").probability[_first_points(network)]
-    certainty = probability.max(axis=1, initial=0)
+    lengths = network.line_lengths
     texts = {}
-    for line in sorted(of_lines | of_vectors, key=lambda n: (n not in of_lines, certainty[n])):
+    for line in sorted(of_lines | of_vectors, key=lambda line: -lengths[line]):
         parts = [f"the line {of_lines[line]}"] if line in of_lines else []
         parts += [f"the vector {of_vectors[line]}"] if line in of_vectors else []
         texts[line] = "; ".join(parts)

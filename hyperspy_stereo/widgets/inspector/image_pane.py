@@ -20,7 +20,7 @@ from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
-WIDTH_PX = 352  # and the greatest height
+WIDTH_PX = 352  # and the greatest height, on a laptop
 ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 RING_SIZE_PT = 13.0
@@ -45,10 +45,17 @@ class ImagePane(EditorCanvas):
         self._set_aside = LineCollection([], color=OKABE_ITO["sky"], lw=1.6)
         self.ax.add_collection(self._set_aside, autolim=False)
         self._network = lines
+        self._side_px = WIDTH_PX
         self._is_dotted = np.zeros(0, bool)
         self._notes = _Layer(self._annotate)
         self.ax.add_artist(self._notes)
         self.show_image(image)
+
+    def set_side(self, side_px: int) -> None:
+        """Give the longer side of the image some pixels of the screen."""
+        if side_px != self._side_px:
+            factor, self._side_px = side_px / self._side_px, side_px
+            self.resize(factor)
 
     def show_image(self, image: np.ndarray) -> None:
         """Show another image under the same lines."""
@@ -152,7 +159,7 @@ class ImagePane(EditorCanvas):
     @property
     def screen_pixel(self) -> float:
         """The size of a pixel of the screen, in px of the image."""
-        return float(np.abs(self.ax.viewLim.size).max() / WIDTH_PX)
+        return float(np.abs(self.ax.viewLim.size).max() / self._side_px)
 
     def set_lines_visible(self, is_visible: bool) -> None:
         """Show the lines, or the bare image."""
@@ -166,7 +173,8 @@ class ImagePane(EditorCanvas):
 
     def _scale_marks(self) -> None:
         """Thin the lines and rings while many lines are in view."""
-        scale = line_scale(round(len(self._is_dotted) / self.magnification**2))
+        enlargement = self.magnification * self._side_px / WIDTH_PX
+        scale = line_scale(round(len(self._is_dotted) / enlargement**2))
         self._lines.set_linewidth((scale * np.where(self._is_dotted, 1.8, 1.1)).tolist() or 1.1)
         self._rings.set(markersize=RING_SIZE_PT * scale**2, markeredgewidth=2 * scale**2)
 

@@ -37,6 +37,7 @@ class LineList:
         header = widgets.HTML(f"{STYLE}<b>{names}</b>", layout={"height": f"{HEADER_PX}px"})
         self.widget = widgets.VBox([header, self.rows], layout={"flex": "0 0 auto"})
         self.widget.add_class("stereo-line-list")
+        self._height = height
         self._on_select, self._is_updating = on_select, False
         self._vector_labels: dict[bytes, str] = {}  # hundreds would delay each correction
 
@@ -73,6 +74,10 @@ class LineList:
             )
             options.append((_unbroken(text), number))
         self._set(options=options)
+
+    def lengthen(self, extra_px: int) -> None:
+        """Make the list higher than it was at first."""
+        self.rows.layout.height = f"{self._height - HEADER_PX + extra_px}px"
 
     def mark(self, number: int | None) -> None:
         """Mark the row of the line with an index."""

@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
-from hyperspy_stereo.lines.series.record import recording_noun
+from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
@@ -32,6 +32,7 @@ from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
 from hyperspy_stereo.widgets.inspector.line_list import LineList
+from hyperspy_stereo.widgets.inspector.room import Room
 from hyperspy_stereo.widgets.inspector.section_pane import SIZE_INCH as SECTION_INCH
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
 from hyperspy_stereo.widgets.inspector.series_bar import VECTOR_HEIGHT_PX, SeriesBar
@@ -50,9 +51,11 @@ SELECT_HINT = (
 )
 SERIES_HINT = " Click a crop below to overrule its verdict. A line is dotted where it is not seen."
 DEPTH_HINT = "Click a point of a line, switch to another {noun}, and click the same point there."
-# Every pane has a fixed place. They fit beside JupyterLab's file browser at 1280 x 800 px.
+# The panes fit beside JupyterLab's file browser at 1280 x 800 px. Further room goes to the image.
 WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 834, 48, 112
 SCENE_WIDTH_PX, LIST_WIDTH_PX, LIST_HEIGHT_PX = 244, 224, 250
+MAX_IMAGE_PX = 1100  # a larger image is slow to follow the mouse
+AROUND_IMAGE_PX = 340  # height of all rows above and below it
 SCENE_TOOLS_PX = 26  # height of the icons above the scene
 CLICK_RADIUS_PX = 8.0  # on the screen, within which a click means a line at any zoom
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
@@ -120,7 +123,10 @@ class Panel:
             right.children += (self.series_bar.vector,)
             self._below = self.series_bar.evidence
         style = widgets.HTML(f"<style>{STYLE}{crop_row.STYLE}</style>", layout={"display": "none"})
-        self.widget = widgets.VBox([style, self._tool_bar(), self.status, panes, self._below])
+        self.room = Room()
+        self.room.observe(lambda _: self._fill_room(), "size")
+        rows = [style, self._tool_bar(), self.status, panes, self._below, self.room]
+        self.widget = widgets.VBox(rows)
         self.refresh()
 
     def _build_scene(self, height: int) -> widgets.Box:
@@ -204,6 +210,17 @@ class Panel:
         self._panes = self._panes_by_scan[index]
         self.image, self.controls, self.section, left, right = self._panes
         self._left.children, self._section_box.children = left, right
+        self._fill_room()
+
+    def _fill_room(self) -> None:
+        """Make the image as large as the window allows, and the list as much longer."""
+        width, height = self.room.size
+        side = min(width - (WIDTH_PX - IMAGE_PX), height - AROUND_IMAGE_PX)
+        side = int(np.clip(side, IMAGE_PX, MAX_IMAGE_PX))
+        box = self._left.children[0]
+        box.layout.width = box.layout.height = self._left.layout.width = f"{side}px"
+        self.image.set_side(side)
+        self.table.lengthen(side - IMAGE_PX)
 
     def _show_lines(self, lines: DislocationNetwork) -> None:
         network, scan = self._inspector.lines, self._inspector._scan_index
@@ -294,6 +311,13 @@ class Panel:
                 self.status.value = "Now click the same point here. It is on the dashed green line."
 
     def _go_to(self, point: int, text: str) -> None:
+        """Select the line of a point, and show it in a recording that contains that point."""
+        series = series_of(self._inspector.lines, "inspect")
+        positions = series.positions[point]
+        is_inside = ((positions >= 0) & (positions < series.shapes[:, ::-1])).all(axis=1)
+        containing = [index for index in self._inspector._scan_indices if is_inside[index]]
+        if containing and self._inspector._scan_index not in containing:
+            self._switch(containing[0])
         lines = self._inspector._seen
         self._inspector.select(lines.line_index[point])
         self.image.point_out(lines.points_in_scan[point, :2])

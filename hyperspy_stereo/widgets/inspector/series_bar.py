@@ -74,7 +74,7 @@ class SeriesBar:
 
     def _build_leads(self) -> widgets.HBox:
         self.next_doubt = widgets.Button(layout=rigid(112))
-        self.next_doubt.tooltip = "Lines that may be false, then vectors that may be wrong"
+        self.next_doubt.tooltip = "Lines and vectors that may be wrong, the longest first"
         self.next_doubt.on_click(self._go_to_next_doubt)
         self.next_place = widgets.Button(layout=rigid(142), tooltip="Rings mark the open places")
         self.next_place.on_click(self._go_to_next_place)

@@ -13,9 +13,14 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.findings import Role
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.open_signs import unsigned_label
+from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
-from hyperspy_stereo.lines.series.verdicts import remaining_vectors
+from hyperspy_stereo.lines.series.verdicts import (
+    Verdict,
+    line_verdicts,
+    overruled,
+    remaining_vectors,
+)
 from hyperspy_stereo.summaries import describe_explained, format_explained
 from hyperspy_stereo.widgets.edit_file import Edit
 
@@ -92,13 +97,28 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
 
 
 def describe_remaining(network: DislocationNetwork, line: int) -> str:
-    """Return a sentence about the vectors that the verdicts on a line allow."""
+    """Return a sentence about the vectors that the verdicts on a line allow, and how surely.
+
+    In simulated fields, most lines whose verdicts conflict are true, one "residual" in six is only
+    weak contrast, and the one vector that an undecided line allows is often wrong.
+    """
     if network.crystal_frame is None:
         return ""
     vectors = remaining_vectors(network, line)
+    if len(vectors) == 0:
+        return "Its verdicts conflict, as those of many true lines do. Check the crops."
     listed = ", ".join(
         unsigned_label(uvw, network.crystal_frame) for uvw in vectors[:MAX_LISTED_VECTORS]
     )
     if len(vectors) > MAX_LISTED_VECTORS:
         listed += f" and {len(vectors) - MAX_LISTED_VECTORS} more"
-    return f"Verdicts allow {listed or 'no vector'}."
+    if len(vectors) > 1:
+        return f"Verdicts allow {listed}."
+    verdicts = line_verdicts(network)[line]
+    is_faint = (verdicts == Verdict.RESIDUAL) & ~overruled(network)[line]
+    if is_faint.any() and Verdict.INVISIBLE not in verdicts:
+        recording = name_recording(network, int(is_faint.argmax()))
+        return f"Verdicts allow {listed}, unless {recording} is only weak there."
+    if np.isnan(vectors_up_to_sign(network, np.flatnonzero(network.line_index == line))).all():
+        return f"Verdicts allow {listed}, but that alone is often wrong."
+    return f"Verdicts allow {listed}."
