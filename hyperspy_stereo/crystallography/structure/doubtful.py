@@ -32,19 +32,30 @@ MIN_CONFIDENCE = 0.7  # mean along a line
 MIN_VECTOR_PROBABILITY = 0.65  # of b and -b together
 MIN_TOTAL_PROBABILITY = 0.3  # of all candidates together
 MAX_G_DOT_B_ERROR = 0.5
+MIN_SHARING_FRACTION = 0.5  # of the recordings, that contain a point which can be checked
+OF_LINE = "the line"  # begins a doubt that concerns more than the vector
 
 
 def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
-    """Return the reasons by the index of each line, the longest first: most is at stake there."""
+    """Return the reasons by the index of each line, first where most length is at stake."""
     of_lines = _collect(_doubt_lines(network))
     of_vectors = _collect(_doubt_vectors(network))
     lengths = network.line_lengths
+    at_stake = lengths * _measure_shared_fractions(network)
     texts = {}
-    for line in sorted(of_lines | of_vectors, key=lambda line: -lengths[line]):
-        parts = [f"the line {of_lines[line]}"] if line in of_lines else []
+    for line in sorted(of_lines | of_vectors, key=lambda n: (-at_stake[n], -lengths[n])):
+        parts = [f"{OF_LINE} {of_lines[line]}"] if line in of_lines else []
         parts += [f"the vector {of_vectors[line]}"] if line in of_vectors else []
         texts[line] = "; ".join(parts)
     return texts
+
+
+def _measure_shared_fractions(network: DislocationNetwork) -> np.ndarray:
+    """Return the fraction of each line that enough recordings contain to check it."""
+    series = series_of(network, "contrast_table")
+    is_inside = ((series.positions >= 0) & (series.positions < series.shapes[:, ::-1])).all(axis=2)
+    is_shared = is_inside.mean(axis=1) >= MIN_SHARING_FRACTION
+    return np.array([part.mean() for part in network.split_by_line(is_shared)])
 
 
 def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:

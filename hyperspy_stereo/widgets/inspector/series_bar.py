@@ -10,7 +10,7 @@ import ipywidgets as widgets
 import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
-from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
+from hyperspy_stereo.crystallography.structure.doubtful import OF_LINE, find_doubtful_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -38,6 +38,11 @@ ROW_PX = 832
 CANDIDATE_PX = 124
 FACTS_HEIGHT_PX = 32
 VECTOR_HEIGHT_PX = FACTS_HEIGHT_PX + 24
+ADVICE_ON_LINE = "Delete it only if no crop shows it between the pointers."
+ADVICE_ON_VECTOR = (
+    "Keep the line, even if its section is faint. Overrule a crop only where your eye is sure: an "
+    "edge dislocation can be visible although g·b = 0."
+)
 
 
 class SeriesBar:
@@ -171,7 +176,9 @@ class SeriesBar:
         line = next(line for line in self._doubts if labels[line] not in self._visited)
         self._visited.add(labels[line])
         points = np.flatnonzero(lines.line_index == line)
-        self._on_place(points[len(points) // 2], f"Line {labels[line]}: {self._doubts[line]}.")
+        doubt = self._doubts[line]
+        advice = ADVICE_ON_LINE if doubt.startswith(OF_LINE) else ADVICE_ON_VECTOR
+        self._on_place(points[len(points) // 2], f"Line {labels[line]}: {doubt}. {advice}")
 
     def _go_to_next_place(self, _: Any) -> None:
         lines = self._inspector.lines
