@@ -529,7 +529,7 @@ def axes_and_scale_bar(
     )
     if is_steep:  # the foil is seen askew, and leaves room at the corners of the picture
         origin[:2] = x.min() - (0.19 if has_long_names else 0.14) * size, y.min() + 0.17 * size
-        origin[2] = foil.low
+        origin[2] = (foil.low + foil.high) / 2
     rows = np.eye(3) if vectors is None else np.asarray(vectors, dtype=np.float64)
     rows = rows / np.linalg.norm(rows, axis=1, keepdims=True)
     screen = from_y_up(camera.axes()[:2])

@@ -63,7 +63,7 @@ def test_a_comparison_goes_only_if_it_is_beside_the_images_of_the_demo(tmp_path,
         if not is_of_demo:
             file.write_text("of the user")
     (tmp_path / "junctions.csv").write_text("reaction,balanced,units\n")
-    Figure((1, 1)).savefig(tmp_path / "comparison.png")
+    outputs.save_figure(Figure((1, 1)).add_subplot().figure, tmp_path / "comparison.png")
     with outputs.replacing_results(tmp_path):
         pass
     assert (tmp_path / "comparison.png").exists() != is_of_demo

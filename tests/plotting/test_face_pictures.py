@@ -15,8 +15,9 @@ from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.plotting import plot_detectors
 from hyperspy_stereo.plotting.network_scene import face_pictures, network_foil, network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection, views_of
-from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, scene_share
+from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png
 from hyperspy_stereo.plotting.renderers.page import scene_data
+from hyperspy_stereo.plotting.renderers.vector_view import CANVAS
 from hyperspy_stereo.plotting.scene import from_y_up
 
 SHAPE = (90, 140)
@@ -143,12 +144,12 @@ def test_matplotlib_draws_the_picture_where_the_lines_land():
         images.append(np.asarray(one.canvas.buffer_rgba())[..., :3].astype(float))
     assert (np.abs(images[0] - images[1]).max(axis=-1) > 20).mean() > 0.01
     scene = network_scene(network, images=views)
-    width = int(scene_share(6.0) * 600)  # the rest is the colour bar's
-    target, distance = scene.camera.fit(scene.extent, width / 400)
+    target, distance = scene.camera.fit(scene.extent, CANVAS[1] / CANVAS[0])
     picture = scene.pictures[1]  # on the lower surface; the upper one is a veil
     landed = along_the_ray(network, 1, network.points[10:110], scene.foil.high)
-    at = scene.camera.project(landed, target, 1.06 * distance, (400, width))
-    column, row = np.rint(at[:, :2]).astype(int).T
+    on_canvas = scene.camera.project(landed, target, distance, CANVAS)[:, :2]
+    column, from_below = figure.axes[0].transData.transform(on_canvas).astype(int).T
+    row = len(images[0]) - 1 - from_below
     free = images[0][row, column].max(axis=-1) - images[0][row, column].min(axis=-1) < 25
     assert free.sum() > 10  # not hidden by a tube
     dark = images[0][row, column].mean(axis=-1)[free]

@@ -22,6 +22,5 @@ def test_k3d_gets_the_same_lines_and_camera(network):
     nearest = np.linalg.norm(to_y_up(network.points)[:, None] - vertices[None], axis=2).min(axis=1)
     assert nearest.max() < 2
     towards = np.subtract(plot.camera[:3], plot.camera[3:6])
-    from hyperspy_stereo.plotting.scene import Camera
-
-    np.testing.assert_allclose(towards / np.linalg.norm(towards), Camera().axes()[2], atol=1e-6)
+    camera = network.plot(show=False).scene.camera
+    np.testing.assert_allclose(towards / np.linalg.norm(towards), camera.axes()[2], atol=1e-6)

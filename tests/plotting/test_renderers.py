@@ -14,7 +14,7 @@ from PIL import Image
 
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.particles import ParticleCloud
-from hyperspy_stereo.plotting import plot_lines
+from hyperspy_stereo.plotting import Camera, plot_lines
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers import ipyvolume_view
 from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png
@@ -72,8 +72,9 @@ def test_ipyvolume_has_one_finite_mesh_for_all_lines(network):
     radius = network_scene(network).lines.radius
     nearest = np.linalg.norm(xyz[:, None] - to_y_up(network.points)[None], axis=2).min(axis=1)
     np.testing.assert_allclose(nearest, radius, rtol=0.05)
-    # Lines, shadows, frame, faces and four texts: few meshes whatever the number of lines.
-    assert len(figure.meshes) == 8
+    # Lines, frame, faces and four texts: few meshes whatever the number of lines.
+    assert len(figure.meshes) == 7
+    assert len(network.plot(camera=Camera()).figure.meshes) == 8  # a flat view has shadows
 
 
 def test_ipyvolume_scales_are_equal_and_hold_the_scene(network):

@@ -256,12 +256,13 @@ def test_a_calibration_of_tem_is_not_used_in_stem(read):
     [
         ({"scale": 1.2}, "the magnification gave pixels of 3.5 nm, and gives 1.2 nm"),
         ({"microscope": "Titan"}, "the microscope was Talos, and is Titan"),
+        ({"magnification": 8000}, "the magnification was 20000, and is 8000"),
         ({"beam_energy": 80}, "was 200, and is 80"),
         ({"scale": 3.0}, None),
     ],
 )
 def test_a_calibration_under_other_settings_is_doubted(read, change, words):
-    earlier = calibrated_in(read, recorded_with(microscope="Talos"))
+    earlier = calibrated_in(read, recorded_with(microscope="Talos", magnification=20_000))
     with defer_warnings() as log:
         images = recorded_with(**{"microscope": "Talos"} | change)
         assert read(images, microscope=earlier).notes.holder_axis == 31

@@ -106,7 +106,9 @@ def _by_set(network: DislocationNetwork) -> Colouring:
     of_lines = [tuple(sorted(label_vectors(each, network.crystal_frame))) for each in answers]
     counts = Counter(labels for labels in of_lines if 0 < len(labels) <= MAX_SET_SIZE)
     commonest = sorted(labels for labels, _ in counts.most_common(len(CLASS_COLOURS)))
-    fixed = {labels: colour_of_vector(labels[0]) for labels in commonest if len(labels) == 1}
+    fixed: dict[tuple[str, ...], str] = {
+        labels: colour_of_vector(labels[0]) for labels in commonest if len(labels) == 1
+    }
     spare = (colour for colour in SET_COLOURS if colour not in fixed.values())
     palette = {labels: fixed.get(labels) or next(spare) for labels in commonest}
     colours = to_rgba_array([palette.get(labels, UNSURE_COLOUR) for labels in of_lines])

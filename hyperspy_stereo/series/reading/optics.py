@@ -13,12 +13,13 @@ from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
 from hyperspy_stereo.image.modes import MODES, is_scanned
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook.opening import open_pattern
+from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.series.reading.patterns import read_pixel_size
 from hyperspy_stereo.series.reading.pixels import has_pixel_size, image_axes, pixel_size_of
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
-MICROSCOPE = "Acquisition_instrument.TEM.microscope"
+TEM = "Acquisition_instrument.TEM"
 MAX_SCALE_RATIO = 1.5  # between two magnifications or camera lengths that are surely of one range
 NAMED_SETTINGS = {  # with what messages call them
     "microscope": "the microscope",
@@ -27,8 +28,10 @@ NAMED_SETTINGS = {  # with what messages call them
     "pattern_camera": "the camera of the patterns",
 }
 SCALES = {
-    "image_scale": ("the magnification", "nm"),
-    "pattern_scale": ("the camera length", "1/nm"),
+    "magnification": "the magnification was {:.0f}, and is {:.0f}",
+    "camera_length": "the camera length was {:.0f} mm, and is {:.0f} mm",
+    "image_scale": "the magnification gave pixels of {:.3g} nm, and gives {:.3g} nm",
+    "pattern_scale": "the camera length gave pixels of {:.3g}/nm, and gives {:.3g}/nm",
 }
 
 
@@ -39,8 +42,9 @@ def describe_optics(image: Signal2D, patterns: Any, mode: Any) -> dict[str, Any]
     """
     energy = read_number(image, BEAM_ENERGY)
     optics: dict[str, Any] = {
-        "illumination": tags.read_illumination(image) or name_illumination(mode),
-        "microscope": image.metadata.get_item(MICROSCOPE),
+        "illumination": _choose_illumination(image, mode),
+        "microscope": image.metadata.get_item(f"{TEM}.microscope"),
+        "magnification": _read_positive(image, f"{TEM}.magnification"),
         "camera": tags.read_camera(image),
         "beam_energy": energy and round(energy),
     }
@@ -49,7 +53,8 @@ def describe_optics(image: Signal2D, patterns: Any, mode: Any) -> dict[str, Any]
         optics["image_scale"] = [pixel_size, pixel_size * image_axes(image)[0].size]
     if (pattern := _open_first(patterns)) is not None:
         optics["pattern_camera"] = tags.read_camera(pattern)
-        if pixel_size := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV) or 0:
+        optics["camera_length"] = _read_positive(pattern, f"{TEM}.camera_length")
+        if pixel_size := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV):
             optics["pattern_scale"] = [pixel_size, pixel_size * image_axes(pattern)[0].size]
     return {name: value for name, value in optics.items() if value}
 
@@ -69,13 +74,24 @@ def list_changes(earlier: Mapping[str, Any], present: Mapping[str, Any]) -> Iter
     for name, label in NAMED_SETTINGS.items():
         if name in shared and earlier[name] != present[name]:
             yield f"{label} was {earlier[name]}, and is {present[name]}"
-    for name, (label, unit) in SCALES.items():
+    for name, clause in SCALES.items():
         if name not in shared:
             continue
         log_ratios = np.log(np.divide(present[name], earlier[name]))
         if np.abs(log_ratios).min() > np.log(MAX_SCALE_RATIO):
-            old, new = earlier[name][0], present[name][0]
-            yield f"{label} gave pixels of {old:.3g} {unit}, and gives {new:.3g} {unit}"
+            yield clause.format(np.ravel(earlier[name])[0], np.ravel(present[name])[0])
+
+
+def _choose_illumination(image: Signal2D, mode: Any) -> str | None:
+    """Return "TEM" or "STEM" by the tags, by a typed mode, or by the words in title and name."""
+    by_words = set(map(name_illumination, read_possible_modes(image)))
+    named = by_words.pop() if len(by_words) == 1 else None
+    return tags.read_illumination(image) or name_illumination(mode) or named
+
+
+def _read_positive(signal: Signal2D, path: str) -> float | None:
+    number = read_number(signal, path)
+    return number if number is not None and number > 0 else None
 
 
 def _open_first(patterns: Any) -> Signal2D | None:

@@ -31,7 +31,7 @@ Files = Mapping[Path, "Signal2D"]
 def find_strays(files: Files, needs_pixel_size: bool) -> dict[Path, str]:
     """Return a sentence on each file that does not belong to the others.
 
-    A file without a pixel size is one of these if it `needs_pixel_size`, as no notes will add that.
+    With `needs_pixel_size`, no notes will add a pixel size, so that a file without one is a stray.
     """
     finders: list[Callable[[Files], dict[Path, str]]] = [
         _find_figures,
