@@ -90,7 +90,7 @@ def _draw_network(panel: SubFigure, network: DislocationNetwork) -> None:
         Line2D([], [], color=colour, lw=4, label=vector_text(name) if "[" in name else name)
         for name, colour in scene.scalar.legend
     ]
-    ax.legend(handles=handles, loc="upper left", frameon=False, handlelength=1, labelspacing=0.3)
+    ax.legend(handles=handles, loc="lower right", frameon=False, handlelength=1, labelspacing=0.3)
 
 
 def _draw_evidence(panel: SubFigure, network: DislocationNetwork, lines: list[int]) -> None:
