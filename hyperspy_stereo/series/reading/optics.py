@@ -54,8 +54,8 @@ def describe_optics(image: Signal2D, patterns: Any, mode: Any) -> dict[str, Any]
     if (pattern := _open_first(patterns)) is not None:
         optics["pattern_camera"] = tags.read_camera(pattern)
         optics["camera_length"] = _read_positive(pattern, f"{TEM}.camera_length")
-        if pixel_size := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV):
-            optics["pattern_scale"] = [pixel_size, pixel_size * image_axes(pattern)[0].size]
+        if step := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV):
+            optics["pattern_scale"] = [step, step * image_axes(pattern)[0].size]
     return {name: value for name, value in optics.items() if value}
 
 
