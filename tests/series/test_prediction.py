@@ -49,7 +49,7 @@ def test_a_failure_names_the_worst_image(errors, flat_error):
     ("n_images", "changes", "verdict", "words"),
     [
         (6, {}, True, "passed"),
-        (6, {"axis_error": -12.0}, False, "holder_axis changed by -12°"),
+        (6, {"axis_error": -12.0}, False, "differs from holder_axis by -12°"),
         (6, {"reproduced": 0.3}, False, "30% of the depths are found again"),
         (3, {"reproduced": 0.3}, None, "undecided"),
         (6, {"at_depth": 0.5}, None, "only about 50%"),
