@@ -19,7 +19,7 @@ from hyperspy_stereo.light_field import volume
 from hyperspy_stereo.neural.weights import file_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
-from hyperspy_stereo.plotting.report.figures import figures_html
+from hyperspy_stereo.plotting.report.figures import micrograph_html
 from hyperspy_stereo.signals.steps import core_networks
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 
@@ -259,6 +259,6 @@ def test_lines_are_shown_upright_on_the_refocused_image(lines, maps):
 def test_the_refocused_image_is_saved_and_reported(lines, tmp_path):
     again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
     np.testing.assert_array_equal(again.refocused_image, lines.refocused_image)
-    assert "The refocused image" in figures_html(again)
+    assert "The refocused image" in micrograph_html(again)
     with pytest.raises(ValueError, match="No images were given"):
         plot_reprojection(DislocationNetwork.load(lines.save(tmp_path / "lines.csv")))
