@@ -131,8 +131,8 @@ def use_threads(monkeypatch):
 @pytest.fixture
 def reports_without_figures(monkeypatch):
     """For tests that read only the text of reports: the figures take seconds."""
-    for name in ("scene_html", "figures_html", "overview_html", "indexed_pattern_html"):
-        monkeypatch.setattr(f"hyperspy_stereo.plotting.report.page.{name}", lambda _: "")
+    for name in ("micrograph", "scene", "figures", "overview", "indexed_pattern"):
+        monkeypatch.setattr(f"hyperspy_stereo.plotting.report.page.{name}_html", lambda _: "")
 
 
 @pytest.fixture
