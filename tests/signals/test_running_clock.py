@@ -70,4 +70,5 @@ def test_the_clock_names_the_library_that_numba_compiles(monkeypatch):
     kernel = numba.njit(lambda x: x)
     kernel.py_func.__module__ = "orix.quaternion"
     with running_clock("Importing"), event.trigger_event("numba:compile", {"dispatcher": kernel}):
-        wait_for(lambda: "compiling orix (first call only)" in shown.getvalue())
+        wait_for(lambda: "compiling" in shown.getvalue())
+    assert "s, compiling orix (first call only)" in shown.getvalue()

@@ -13,7 +13,7 @@ from hyperspy_stereo.multiview.validation import measure_axis_error
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder, Directions
 from hyperspy_stereo.series.remarks import Remarks
 
-# Fractions of the detected curves. An axis that is 30° off still explains up to 0.9 of them.
+# Fractions of the detected curves. Even a clearly wrong axis explains most of them.
 MIN_TRUSTED_COVERAGE = 0.93  # below it, the axis is searched
 MIN_DOUBTING_GAIN = 0.03  # from which directions that count the other way are named as a cause
 MAX_CORRECTING_RATIO = 0.6  # of what they leave unexplained, below which they are taken

@@ -99,8 +99,8 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
 def describe_remaining(network: DislocationNetwork, line: int) -> str:
     """Return a sentence about the vectors that the verdicts on a line allow, and how surely.
 
-    In simulated fields, most lines whose verdicts conflict are true, one "residual" in six is only
-    weak contrast, and the one vector that an undecided line allows is often wrong.
+    A true line can have conflicting verdicts, and "residual" can be weak contrast. So the verdicts
+    alone justify neither deleting a line nor setting its vector.
     """
     if network.crystal_frame is None:
         return ""
