@@ -15,7 +15,13 @@ from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
+from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
+    is_in_each_field,
+    scan_names,
+    series_of,
+)
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
@@ -53,7 +59,7 @@ def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
 def _measure_shared_fractions(network: DislocationNetwork) -> np.ndarray:
     """Return the fraction of each line that enough recordings contain to check it."""
     series = series_of(network, "contrast_table")
-    is_inside = ((series.positions >= 0) & (series.positions < series.shapes[:, ::-1])).all(axis=2)
+    is_inside = is_in_each_field(series.positions, series.shapes)
     is_shared = is_inside.mean(axis=1) >= MIN_SHARING_FRACTION
     return np.array([part.mean() for part in network.split_by_line(is_shared)])
 

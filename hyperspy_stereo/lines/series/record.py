@@ -325,6 +325,11 @@ def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:
     return next((n for n, each in enumerate(recorded) if is_same_image(fingerprint, each)), None)
 
 
+def is_in_each_field(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:
+    """Return which recordings of `shapes` (S, 2) contain each of some `positions` (..., S, 2)."""
+    return ((positions >= -0.5) & (positions <= shapes[:, ::-1] - 0.5)).all(axis=-1)
+
+
 def is_in_fields(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:
     """Return which points lie in all of some scans (S, 2), by their `positions` (N, S, 2) in px."""
-    return ((positions >= -0.5) & (positions <= shapes[:, ::-1] - 0.5)).all(axis=(1, 2))
+    return is_in_each_field(positions, shapes).all(axis=1)

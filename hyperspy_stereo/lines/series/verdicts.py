@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, series_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_each_field, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -148,8 +148,7 @@ def _judge_by_detector(network: DislocationNetwork) -> np.ndarray:
     def average(values: np.ndarray) -> np.ndarray:
         return np.add.reduceat(values, starts, dtype=np.float32) / sizes
 
-    is_within = (series.positions >= -0.5) & (series.positions <= series.shapes[:, ::-1] - 0.5)
-    is_in_view = average(is_within[..., 0] & is_within[..., 1]) >= MIN_INSIDE_FRACTION
+    is_in_view = average(is_in_each_field(series.positions, series.shapes)) >= MIN_INSIDE_FRACTION
     judged = average(np.isfinite(series.visibility))
     detected = average(np.fmax(series.visibility, 0)) / judged.clip(MIN_JUDGED_FRACTION)
     is_extinct = average(series.g_dot_b == 0) > 0.5

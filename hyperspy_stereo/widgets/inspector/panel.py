@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
-from hyperspy_stereo.lines.series.record import recording_noun, series_of
+from hyperspy_stereo.lines.series.record import is_in_each_field, recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
@@ -313,8 +313,7 @@ class Panel:
     def _go_to(self, point: int, text: str) -> None:
         """Select the line of a point, and show it in a recording that contains that point."""
         series = series_of(self._inspector.lines, "inspect")
-        positions = series.positions[point]
-        is_inside = ((positions >= 0) & (positions < series.shapes[:, ::-1])).all(axis=1)
+        is_inside = is_in_each_field(series.positions[point], series.shapes)
         containing = [index for index in self._inspector._scan_indices if is_inside[index]]
         if containing and self._inspector._scan_index not in containing:
             self._switch(containing[0])
