@@ -2,6 +2,7 @@
 
 import gc
 import os
+from copy import deepcopy
 from dataclasses import astuple, dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -89,6 +90,29 @@ def patterns_indexed_once():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(indexing, "index_pattern", index_once)
+        yield
+
+
+def remember_results(kernel):
+    """Return a pure function that runs only once for the same arguments."""
+    results = {}
+
+    def run_once(*arguments):
+        key = joblib.hash(arguments)
+        if key not in results:
+            results[key] = kernel(*arguments)
+        return deepcopy(results[key])
+
+    return run_once
+
+
+@pytest.fixture(scope="session", autouse=True)
+def descan_fitted_once():
+    """Many tests calibrate the same few scans, and most of that time goes to the descan."""
+    from hyperspy_stereo.scan import descan
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(descan, "fit_moving_disc", remember_results(descan.fit_moving_disc))
         yield
 
 
