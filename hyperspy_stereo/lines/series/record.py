@@ -332,4 +332,4 @@ def is_in_each_field(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:
 
 def is_in_fields(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:
     """Return which points lie in all of some scans (S, 2), by their `positions` (N, S, 2) in px."""
-    return is_in_each_field(positions, shapes).all(axis=1)
+    return np.asarray(is_in_each_field(positions, shapes).all(axis=1))
