@@ -138,8 +138,8 @@ def reconstruct_series(
         Two or more scans, or 2 to 60 images, lazy or not, of one area in one grain, each under
         another reflection or at another tilt. Between them the specimen may have been shifted and
         tilted; 4D scans may also have been rotated. For depths, they need their step in a unit of
-        length, and their beam energy. An image has at most 8192 pixels on a side, and at most
-        6 µm without a `roi`. A folder stands for the files in its ``notes.csv`` or ``notes.xlsx``,
+        length, and their beam energy. An image has at most 8192 pixels on a side.
+        A folder stands for the files in its ``notes.csv`` or ``notes.xlsx``,
         or else for all its images and patterns. By default, the files of `notes` are taken.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.

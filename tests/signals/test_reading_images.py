@@ -1,6 +1,7 @@
 """Images and scans as a series takes them: binned, masked, and completed from their files."""
 
 import json
+import warnings
 
 import hyperspy.api as hs
 import numpy as np
@@ -13,6 +14,7 @@ from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.multiview.preparing import binning_for, find_holes, fine_binning_for
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
+from hyperspy_stereo.series.reading.region import check_memory, check_size
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 TEM = "Acquisition_instrument.TEM"
@@ -185,15 +187,24 @@ def test_a_given_mode_wins_but_is_compared_with_the_contrast():
 
 def test_too_much_is_refused_before_any_pixel_is_read():
     blank = as_signal(np.zeros((72, 72)), scale=100)
-    with pytest.raises(ValueError, match=r"7\.2 x 7\.2 µm.*roi="):
-        read([blank, blank])
-    with pytest.raises(ValueError, match="Its roi spans"):
-        read([blank, blank], roi=hs.roi.RectangularROI(0, 0, 7000, 2000))
+    huge = as_signal(np.broadcast_to(np.uint8(0), (8192, 8192)), scale=2)
+    with pytest.raises(ValueError, match="40 images would take 12 GB"):
+        check_memory([huge] * 40, [2.0] * 40)
     with pytest.raises(ValueError, match="limit is 8192"):
         read([as_signal(np.zeros((2, 9000)), scale=0.1)] * 2)
     with pytest.raises(ValueError, match=r"at most 60.*images\[::2\]"):
         read([blank] * 61)
     assert read(pair(scale=100), roi=hs.roi.RectangularROI(0, 0, 2000, 2000)).region.sum() == 400
+
+
+def test_a_wide_field_is_read_and_warns_only_if_its_pixels_must_be_binned():
+    with pytest.warns(CalibrationWarning, match="unusually coarse"):
+        assert read(pair(scale=100)).region.all()
+    strip = as_signal(np.zeros((2, 4096)), scale=4)
+    with pytest.warns(ImageQualityWarning, match="4096 x 2 pixels.*narrow lines.*roi="):
+        check_size(strip, 4.0, None, is_first=True)
+    with warnings.catch_warnings(action="error"):
+        check_size(strip, 4.0, hs.roi.RectangularROI(0, 0, 7000, 8), is_first=True)
 
 
 def test_what_cannot_be_fitted_is_refused_with_a_remedy():

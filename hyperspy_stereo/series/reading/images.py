@@ -33,7 +33,12 @@ from hyperspy_stereo.series.reading.pixels import (
     pixel_size_of,
 )
 from hyperspy_stereo.series.reading.points import read_marks, rotate_marks
-from hyperspy_stereo.series.reading.region import check_size, region_of, warn_of_unusual_sizes
+from hyperspy_stereo.series.reading.region import (
+    check_memory,
+    check_size,
+    region_of,
+    warn_of_unusual_sizes,
+)
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.signals import checks, scan_state
@@ -213,6 +218,7 @@ def _read_pixel_sizes(
         with prefix_refusals(name):
             pixel_sizes.append(pixel_size_of(signal) if is_calibrated else 1.0)
             check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
+    check_memory(signals, pixel_sizes)
     return pixel_sizes
 
 

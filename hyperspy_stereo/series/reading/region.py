@@ -11,9 +11,10 @@ from hyperspy import roi as rois
 from skimage.measure import points_in_poly
 
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.multiview.preparing import binning_for
+from hyperspy_stereo.multiview.preparing import binning_for, fine_binning_for
+from hyperspy_stereo.multiview.views.detecting import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.series.reading.pixels import image_axes
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -21,9 +22,13 @@ if TYPE_CHECKING:
     from hyperspy_stereo.multiview.recorded import RecordedImage
 
 MIN_REGION_PX = 16**2  # pixels, binned as for the contrast fit
-MAX_FIELD_NM = 6000.0  # along either side of what is reconstructed
 MAX_SIDE_PX = 8192
-MIN_FIELD_NM = 10.0  # above the largest field, if its µm are taken for nm
+MAX_SERIES_PX = 2**31  # of all images together, as they are binned on reading
+BYTES_PER_PIXEL = 5  # an intensity and a mask
+MAX_HARMLESS_BINNED_NM = 3.0  # lines are still resolved in pixels that are binned to this size
+# Beyond these, µm and nm have been confused.
+MIN_FIELD_NM = 10.0
+MAX_PIXEL_NM = 200.0
 # Beyond these, Å and nm may have been confused.
 MIN_PLAUSIBLE_FIELD_NM = 60.0
 MAX_PLAUSIBLE_PIXEL_NM = 12.0
@@ -33,7 +38,7 @@ N_EXTENT_SAMPLES = 256  # along each side of an image
 
 
 def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) -> None:
-    """Refuse an image or a region of an impossible size, by its axes; the pixel size is in nm."""
+    """Refuse an image with too many pixels, or with an impossible pixel size (nm), by its axes."""
     axes = image_axes(signal)
     sides = np.array([axis.size for axis in axes])
     if sides.max() > MAX_SIDE_PX:
@@ -46,20 +51,45 @@ def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) ->
             f"With a pixel size of {pixel_size:.3g} nm, it spans only "
             f"{pixel_size * sides.max():.3g} nm. {CHECK_UNIT}"
         )
-    if roi is not None and not is_first:
-        return
-    extent = pixel_size * sides
+    if pixel_size > MAX_PIXEL_NM:
+        raise ValueError(
+            f"A pixel size of {pixel_size:.4g} nm cannot show dislocations. {CHECK_UNIT}"
+        )
+    if is_first:
+        _warn_of_coarse_detection(signal, pixel_size, roi)
+
+
+def _warn_of_coarse_detection(signal: Signal2D, pixel_size: float, roi: Any) -> None:
+    """Warn if the field has so many pixels that it is binned beyond the width of its lines."""
+    axes = image_axes(signal)
+    sides = np.array([axis.size for axis in axes], float)
     if roi is not None:
         samples = [np.linspace(axis.low_value, axis.high_value, N_EXTENT_SAMPLES) for axis in axes]
         is_inside = roi_contains(roi, *np.meshgrid(*samples))
-        extent *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
-    if extent.max() > MAX_FIELD_NM:
-        width, height = extent / 1000
+        sides *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
+    binning = sides.max() / MAX_VIEW_SIDE_PX
+    if binning > 1 and binning * pixel_size > MAX_HARMLESS_BINNED_NM:
+        warnings.warn(
+            f"The field spans {sides[0]:.0f} x {sides[1]:.0f} pixels, and is binned to "
+            f"{MAX_VIEW_SIDE_PX} on a side to detect its lines, so that narrow lines may be lost. "
+            "To keep them, choose a part of the first image with "
+            "roi=hs.roi.RectangularROI(left, top, right, bottom).",
+            ImageQualityWarning,
+            stacklevel=6,
+        )
+
+
+def check_memory(signals: Sequence[Signal2D], pixel_sizes: Sequence[float]) -> None:
+    """Refuse a series whose images together have too many pixels; their sizes are in nm."""
+    n_pixels = 0.0
+    for signal, pixel_size in zip(signals, pixel_sizes, strict=True):
+        width, height = (axis.size for axis in image_axes(signal))
+        n_pixels += width * height / fine_binning_for((height, width), pixel_size) ** 2
+    if n_pixels > MAX_SERIES_PX:
         raise ValueError(
-            f"{'It' if roi is None else 'Its roi'} spans {width:.3g} x {height:.3g} µm, and the "
-            f"limit is {MAX_FIELD_NM / 1000:g} µm on a side. Check the pixel size of "
-            f"{pixel_size:.3g} nm and its unit, or choose a part of the first image with "
-            "roi=hs.roi.RectangularROI(left, top, right, bottom)."
+            f"The {len(signals)} images would take {BYTES_PER_PIXEL * n_pixels / 2**30:.0f} GB of "
+            f"memory, and the limit is {BYTES_PER_PIXEL * MAX_SERIES_PX / 2**30:.0f} GB. Give "
+            "fewer images, bin them with s.rebin(scale=(2, 2)), or cut them with s.isig[...]."
         )
 
 
@@ -70,7 +100,7 @@ def warn_of_unusual_sizes(
     sizes = np.array(pixel_sizes)
     fields = sizes * [max(axis.size for axis in image_axes(signal)) for signal in signals]
     doubts = {
-        "is too coarse to show dislocations": sizes > MAX_PLAUSIBLE_PIXEL_NM,
+        "is unusually coarse for dislocations": sizes > MAX_PLAUSIBLE_PIXEL_NM,
         "makes the field narrower than a foil is thick": fields < MIN_PLAUSIBLE_FIELD_NM,
         "gives another field than the other images have": (
             np.abs(np.log(fields / np.median(fields))) > np.log(MAX_FIELD_RATIO)

@@ -17,7 +17,7 @@ from hyperspy_stereo.series.reading.pixels import (
     image_axes,
     pixel_size_of,
 )
-from hyperspy_stereo.series.reading.region import MAX_FIELD_NM, MAX_FIELD_RATIO
+from hyperspy_stereo.series.reading.region import MAX_FIELD_RATIO
 from hyperspy_stereo.signals.steps.tilting.stage import read_stage
 
 if TYPE_CHECKING:
@@ -118,13 +118,10 @@ def _find_other_fields(files: Files) -> dict[Path, str]:
     }
 
     def find_alike(field: float) -> dict[Path, Signal2D]:
-        widest = MAX_FIELD_RATIO * field
-        if field <= MAX_FIELD_NM:
-            widest = min(widest, MAX_FIELD_NM)
         return {
             path: files[path]
             for path, other in fields.items()
-            if field / MAX_FIELD_RATIO <= other <= widest
+            if field / MAX_FIELD_RATIO <= other <= field * MAX_FIELD_RATIO
         }
 
     def count_same(field: float) -> int:
