@@ -20,8 +20,9 @@ from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.multiview.specimen.habits import Habits
 from hyperspy_stereo.multiview.specimen.ring_evidence import Cues, rate_rings
 from hyperspy_stereo.multiview.specimen.rings import fit_rings
+from hyperspy_stereo.multiview.specimen.seams import find_seams
 from hyperspy_stereo.multiview.specimen.sheets import find_sheets
-from hyperspy_stereo.multiview.specimen.sorting import Suspicion, find_seams, sort_lines
+from hyperspy_stereo.multiview.specimen.sorting import Suspicion, sort_lines
 from hyperspy_stereo.multiview.specimen.survey import list_fault_normals
 from tests.multiview.drawn_views import (
     GROUPS,
@@ -140,10 +141,17 @@ def test_a_seam_is_a_row_that_is_a_line_in_every_view(geometry):
         image[row : row + 2] += np.ptp(image) / 2
         return replace(view, image=image)
 
-    fixed = find_seams([with_row(view, 100) for view in geometry.views])
-    assert all(mask[100].all() and not mask[:, 0].all() for mask in fixed)
-    moving = find_seams([with_row(view, 100 + 5 * n) for n, view in enumerate(geometry.views)])
-    assert not np.any(moving)
+    seamed = replace(geometry, views=[with_row(view, 100) for view in geometry.views])
+    assert all(mask[100].all() and not mask[:, 0].all() for mask in find_seams(seamed))
+    moving = [with_row(view, 100 + 5 * n) for n, view in enumerate(geometry.views)]
+    assert not np.any(find_seams(replace(geometry, views=moving)))
+
+    # A straight dislocation stays on its row too, if the images are aligned or tilted along it.
+    aligned = np.tile(geometry.cameras[0], (len(moving), 1, 1))
+    assert not np.any(find_seams(replace(seamed, cameras=aligned)))
+    aligned[:, 0] = geometry.cameras[:, 0]
+    assert not np.any(find_seams(replace(seamed, cameras=aligned)))
+    assert not np.any(find_seams(replace(seamed, views=seamed.views[:1], cameras=aligned[:1])))
 
 
 def test_rings_among_particles_need_more_evidence_than_rings_among_loops():

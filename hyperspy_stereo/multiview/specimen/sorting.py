@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 from scipy import ndimage
-from scipy.stats import median_abs_deviation
 from skimage.draw import polygon
 
 from hyperspy_stereo.geometry.polyline import evenly
@@ -35,10 +34,6 @@ PATH_RADIUS_PX = 3  # around a path, within which a ridge is its image
 SHEET_RADIUS_PX = 30
 STRAY_FRINGE_LOG_ODDS = 2.5  # against fringes of a sheet that is farther away
 MAX_PARTICLE_PX = 20  # across a stretch
-MIN_SEAM_SIGMAS = 3.0  # over the other rows or columns, in each part of every image
-N_SEAM_PARTS = 3
-MIN_SEAM_SAMPLES = 150  # along a row or a column
-SEAM_RADIUS_PX = 2
 
 
 @dataclass(frozen=True, eq=False)
@@ -137,30 +132,6 @@ def sort_curves(
     named = _name_stretches(curves, is_aside, kinds[None], (doubt[None] + MAX_LOG_ODDS).clip(0))
     kept = [curves.points[run] for run in curves.stretches(~is_aside)]
     return view.with_curves(kept), [(curves.points[run], kind) for run, kind in named]
-
-
-def find_seams(views: Sequence[LineView]) -> list[np.ndarray]:
-    """Return masks of the rows and columns of the camera that are a line in every view."""
-    masks = [np.zeros(view.image.shape, bool) for view in views]
-    for axis in (0, 1):
-        of_camera = [round(view.corner[axis]) + np.arange(view.size[axis] + 1) for view in views]
-        sigmas = np.zeros((len(views), max(indices[-1] for indices in of_camera) + 1))
-        for row, view, indices in zip(sigmas, views, of_camera, strict=True):
-            row[indices] = _measure_straight_ridges(np.moveaxis(view.image, axis, 0))
-        is_seam = sigmas.min(axis=0) > MIN_SEAM_SIGMAS
-        is_seam = ndimage.binary_dilation(is_seam, iterations=SEAM_RADIUS_PX)
-        for mask, indices in zip(masks, of_camera, strict=True):
-            mask |= np.expand_dims(is_seam[indices], axis)
-    return masks
-
-
-def _measure_straight_ridges(image: np.ndarray) -> np.ndarray:
-    """Return by how many sigmas each column is a bright line, in the part where it is faintest."""
-    sampled = image[:: len(image) // MIN_SEAM_SAMPLES or 1]
-    ridges = -ndimage.gaussian_filter1d(sampled, SEAM_RADIUS_PX, axis=1, order=2)
-    medians = np.array([np.median(part, axis=0) for part in np.array_split(ridges, N_SEAM_PARTS)])
-    medians -= np.median(medians)
-    return medians.min(axis=0) / (median_abs_deviation(medians, None, scale="normal") + 1e-9)
 
 
 def _choose_stretches(lines: Polylines, log_odds: np.ndarray) -> np.ndarray:

@@ -20,11 +20,11 @@ from hyperspy_stereo.multiview.specimen.flat_rings import track_loops
 from hyperspy_stereo.multiview.specimen.habits import Habits
 from hyperspy_stereo.multiview.specimen.ring_evidence import measure_cues, rate_rings
 from hyperspy_stereo.multiview.specimen.rings import Ring, fit_rings
+from hyperspy_stereo.multiview.specimen.seams import find_seams
 from hyperspy_stereo.multiview.specimen.sheets import Sheet, find_sheets
 from hyperspy_stereo.multiview.specimen.sorting import (
     EXPLAINED,
     Suspicion,
-    find_seams,
     sort_curves,
     sort_lines,
 )
@@ -88,7 +88,7 @@ def survey_views(
     suspicions = [Suspicion.none(view.image.shape) for view in geometry.views]
     if not keeps_look_alikes:
         outlines = [[project(each, sheet.outline) for sheet in sheets] for each in geometry.cameras]
-        seams = find_seams(geometry.views)
+        seams = find_seams(geometry)
         suspicions = list(map(Suspicion.of_features, features, seams, outlines))
         of_particles = [project(geometry.cameras, ring.points) for ring in particles]
         suspicions = _explain(suspicions, of_particles, Kind.PARTICLE)
