@@ -24,6 +24,7 @@ from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.answers import list_answers, name_classes
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import moved_points
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 
 MIN_LINE_NM = 30
@@ -85,7 +86,8 @@ def main() -> None:
                 **{key: [given[key][index] for index in chosen] for key in keys},
             )
             placed = [truths[chosen[n]] for n in network.metadata.Stereo.Series.image_indices]
-            case = f"{name}, {len(placed)} of {len(chosen)} {'tilted' if has_tilts else 'planar'}"
+            n_placed = find_placed_images(network).sum()
+            case = f"{name}, {n_placed} of {len(chosen)} {'tilted' if has_tilts else 'planar'}"
             print(
                 f"{case:26s}{describe_classes(network, TruePoints.of(truths), placed)}", flush=True
             )

@@ -1,6 +1,6 @@
 """Published g·b analyses, against the vectors of their authors.
 
-    python -m benchmarks fields figures FOLDER [--clicked] [--out FOLDER]
+    python -m benchmarks fields figures FOLDER [--clicked] [--invert] [--out FOLDER]
 
 FOLDER has a `score.py`, and a folder for each figure with its panels, `notes.csv` and
 `reference.json`. Of the reference, the reconstruction gets only the crystal and the mode, and with
@@ -12,17 +12,22 @@ from __future__ import annotations
 import argparse
 import json
 import runpy
+import shutil
 import time
 import warnings
 from collections import Counter
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import hyperspy.api as hs
 import numpy as np
+import pandas as pd
+from PIL import Image, ImageOps
 
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.poses import positions_in_scans
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, fits_no_candidate, line_verdicts
 from hyperspy_stereo.multiview.overlay.marks import Marks
 from hyperspy_stereo.multiview.result.posed_images import PosedImages
@@ -58,16 +63,29 @@ def list_transforms(network: DislocationNetwork) -> dict[str, np.ndarray]:
     if network.metadata.Stereo.Series.image_indices[0] != 0:
         return {}
     positions = in_given_pixels(network, positions_in_scans(network, network.points_in_scan))
+    is_placed = find_placed_images(network)
     return {
         panel: Marks(positions[:, 0], positions[:, index]).fit_affine()
         for index, panel in enumerate(network.provenance["Stereo"]["sources"])
+        if is_placed[index]
     }
+
+
+def write_negatives(figure: Path, folder: Path) -> Path:
+    """Write the notes of a figure and the negatives of its panels into a folder; return that."""
+    shutil.copyfile(figure / "notes.csv", folder / "notes.csv")
+    for name in pd.read_csv(figure / "notes.csv").file:
+        with Image.open(figure / name) as panel:
+            # The name stays for the scorer. The format is lossless, and is told by the content.
+            ImageOps.invert(panel).save(folder / name, format="PNG")
+    return folder
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", type=Path)
     parser.add_argument("--clicked", action="store_true", help="give the corresponding points")
+    parser.add_argument("--invert", action="store_true", help="give the negative of every panel")
     parser.add_argument("--out", type=Path, help="a folder for the networks and their overlays")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
@@ -82,9 +100,11 @@ def main() -> None:
         if options.clicked:
             points = {key: (xy["first"], xy["here"]) for key, xy in reference["points"].items()}
         try:
-            network = reconstruct_series(
-                figure, reference["crystal"], mode=reference["mode"], points=points
-            )
+            with TemporaryDirectory() as scratch:
+                given = write_negatives(figure, Path(scratch)) if options.invert else figure
+                network = reconstruct_series(
+                    given, reference["crystal"], mode=reference["mode"], points=points
+                )
         except ValueError as refusal:
             print(f"{figure.name} is refused: {refusal}")
             total += scorer["score"](reference, [])

@@ -26,6 +26,7 @@ from benchmarks.fields.scores import TruePoints
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign, name_classes
 from hyperspy_stereo.lines.series.poses import measure_offsets, moved_points
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B, SHOWN, line_verdicts
 
 IMAGE_OF_REFLECTION = 0, 1, 2, 6
@@ -96,7 +97,7 @@ def count_joined(paths: list[Path]) -> int:
         images = [hs.signals.Signal2D(signals[0].data) for signals, _, _ in loaded]
         modes = [given["mode"] for _, given, _ in loaded]
         network = reconstruct_series(images, "Ni", g=[(2, 0, 0), (1, 1, 1)], mode=modes)
-        n_joined += len(network.series.images) - 1
+        n_joined += find_placed_images(network).sum() - 1
     return n_joined
 
 
@@ -116,7 +117,7 @@ def main() -> None:
             network, truths = reconstruct(path, chosen)
             rows += judge_answers(network, truths, chosen)
             n_further += len(chosen) - 1
-            n_placed += len(network.series.images) - 1
+            n_placed += find_placed_images(network).sum() - 1
     lines = pd.DataFrame(rows)
     for n_images, group in lines.groupby("n_images"):
         print(f"{n_images} images  {describe(group)}")

@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 
@@ -132,7 +133,9 @@ def counted_points(network: DislocationNetwork) -> np.ndarray:
     """Return which points count for the density; other reflections add some beyond its volume."""
     shape = network.scan_shape or network.image_shape
     if network.series is not None:
-        return network.series.is_shared
+        is_placed = find_placed_images(network)
+        series = network.series
+        return is_in_fields(series.positions[:, is_placed], series.shapes[is_placed])
     if network.burgers is None or shape is None:
         return np.ones(len(network.points), bool)
     xy = (

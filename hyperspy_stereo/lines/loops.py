@@ -25,6 +25,7 @@ from hyperspy_stereo.lines.series.answers import (
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
+from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import format_length, format_with_error
 
@@ -119,7 +120,7 @@ def measure_small_loops(network: DislocationNetwork, max_diameter: float | None)
             f"max_diameter is a length above 0, in {network.units}; {max_diameter!r} was given."
         )
     diameters, errors = measure_diameters(network)
-    is_small = diameters < max_diameter
+    is_small = (diameters < max_diameter) & ~find_unplaced_lines(network)
     table = _tabulate_loops(network, np.flatnonzero(is_small), diameters)
     shared_error = MEAN_RING_DIAMETER_ERROR if is_by_geometry(network) else MEAN_DIAMETER_ERROR
     return SmallLoops(

@@ -724,7 +724,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         A `class` is such as "<a>", "<c>" and "<c+a>", or "1/2<111>" and "<100>". It is often
         decided where the vector is not. The last row has the "undecided" lines. The `density` is
         NaN without a thickness. Lines without depths count with their length in the image, and
-        for the density with 4/π times that.
+        for the density with 4/π times that. Those of an image that is not placed are left out.
         """
         from hyperspy_stereo.crystallography import tabulate_classes
 

@@ -44,6 +44,7 @@ from hyperspy_stereo.lines.series.nodes import (
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.provenance import is_from_light_field
@@ -166,6 +167,7 @@ def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ("depths", f"none, as the images have no tilts. {series_entry(network, 'depth_advice')}"),
         ("lines", f"{network.n_lines}"),
         ("length in the image", format_length(network.total_length, network.units)),
+        *_unplaced_figures(network),
         ("lines with a Burgers vector", f"{n_vectors} as ±b, and {n_sets} with a set of vectors"),
         *_class_figures(network),
         *_finding_figures(network),
@@ -181,6 +183,16 @@ def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ("density of found lines", f"{density}, if they run in all directions alike"),
         ("foil thickness", f"{_describe_thickness(network)} (set)"),
     ]
+
+
+def _unplaced_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return the images that are not placed, and how many of the lines are theirs."""
+    if not (names := name_unplaced_images(network)):
+        return []
+    is_unplaced = find_unplaced_lines(network)
+    length = format_length(network.line_lengths[is_unplaced].sum(), network.units)
+    lines = f"{is_unplaced.sum()} of the lines, with {length}, are seen there alone"
+    return [("not placed", f"{', '.join(names)}; {lines}, and count for no density")]
 
 
 def _class_figures(network: DislocationNetwork) -> list[tuple[str, str]]:

@@ -151,16 +151,49 @@ def test_negatives_are_inverted_an_empty_image_is_placed_and_another_area_is_not
         pytest.warns(CalibrationWarning, match=r"image 3 cannot be placed.*mark_points"),
     ):
         network = reconstruct_series(images, "Fe", g=G[:3], mode="WB-TEM")
-    assert network.metadata.Stereo.Series.image_indices == [0, 1]
-    assert np.mean(network.contrast_table()["class"] == "1/2<111>") > 0.7
+    assert network.metadata.Stereo.Series.is_placed == [True, True, False]
+    assert np.mean(network.contrast_table().query("is_placed")["class"] == "1/2<111>") > 0.7
 
 
 @pytest.mark.slow
-def test_points_place_an_image_that_the_command_leaves_out(tmp_path, capsys):
+def test_an_image_that_is_not_placed_keeps_its_lines_and_changes_no_count(tmp_path):
+    arcs = draw_arcs(seed=5, count=12)
+    images = as_signals([draw_panel(arcs, CAMERAS[2], seed=5), *draw_panels()[:2]])
+    with (
+        pytest.warns(CalibrationWarning, match="image 1 cannot be placed.*that image alone"),
+        pytest.warns(CalibrationWarning, match="in the frame of image 2"),
+    ):
+        network = reconstruct_series(images, "Fe", g=[G[2], *G[:2]], mode="BF-TEM")
+    network = load(network.save(tmp_path / "lines.npz"))
+    assert network.metadata.Stereo.Series.image_indices == [1, 2, 0]
+    assert "not placed" in repr(network)
+    assert "No place was found" in network.report(tmp_path / "r.html").read_text(encoding="utf-8")
+
+    alone = network.contrast_table().query("not is_placed")
+    assert (alone[["(110)", "(1-10)"]] == "not in view").all(axis=None)
+    assert (alone.vectors == "").all() and alone.doubt.str.contains("not placed").all()
+    found = network.series.positions[np.isin(network.line_index, alone.line), 2]
+    distances, _ = cKDTree(found).query(project(CAMERAS[2], np.vstack(arcs)))
+    assert np.mean(distances < 4) > 0.8
+
+    assert 0.7 < network.series.shared_fraction < 1
+    without = network.keep(~np.isin(network.line_index, alone.line))
+    tables = [each.set_foil_thickness(60).class_table() for each in (network, without)]
+    assert tables[0].density.sum() > 0
+    np.testing.assert_allclose(tables[0].iloc[:, 1:5], tables[1].iloc[:, 1:5])
+
+    editor = network.inspect(images, tmp_path / "edits.json").show_scan(2)
+    path = network.series.positions[network.line_index == alone.line.iloc[0], 2]
+    editor.delete(path[len(path) // 2]).draw(path[0], path[-1])
+    assert not editor.lines.contrast_table().is_placed.iloc[-1]
+
+
+@pytest.mark.slow
+def test_points_place_an_image_that_the_command_cannot_place(tmp_path, capsys):
     points = write_rotated_pair(tmp_path / "figure")
     main(["series", str(tmp_path / "figure"), "--crystal", "Fe", "--out", str(tmp_path / "out")])
     assert "as the images have no tilts" in capsys.readouterr().out
-    assert len(load(tmp_path / "out" / "network.npz").series.images) == 1
+    assert load(tmp_path / "out" / "network.npz").metadata.Stereo.Series.is_placed == [True, False]
     assert (tmp_path / "out" / "classes.csv").exists()
 
     network = reconstruct_series(tmp_path / "figure", "Fe", points={"b.png": points})

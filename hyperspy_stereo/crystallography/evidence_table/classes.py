@@ -10,6 +10,7 @@ import pandas as pd
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.density import network_density
 from hyperspy_stereo.lines.series.answers import UNDECIDED, list_answers, list_classes
+from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -18,11 +19,13 @@ if TYPE_CHECKING:
 def tabulate_classes(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.class_table`."""
     of_lines = np.array([each.vector_class or UNDECIDED for each in list_answers(network)], str)
+    is_counted = ~find_unplaced_lines(network)
+    counted_length = network.line_lengths[is_counted].sum()
     rows = []
     for name in [*list_classes(network), UNDECIDED]:
-        is_member = of_lines == name
+        is_member = is_counted & (of_lines == name)
         length = network.line_lengths[is_member].sum()
-        fraction = length / (network.total_length or np.nan)
+        fraction = length / (counted_length or np.nan)
         rows.append((name, is_member.sum(), length, fraction, *network_density(network, is_member)))
     columns = ["class", "lines", "length", "fraction", "density", "density_error"]
     table = as_table(pd.DataFrame(rows, columns=columns), network.units)

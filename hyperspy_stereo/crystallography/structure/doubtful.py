@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.series.record import (
     scan_names,
     series_of,
 )
+from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
@@ -71,6 +72,8 @@ def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
     is_depthless = find_depthless_lines(network)
     n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
     n_extinct = np.isin(verdicts, EXTINCT).sum(axis=1)
+    for line in np.flatnonzero(find_unplaced_lines(network)).tolist():
+        yield line, "is seen only in an image that is not placed"
     for line, confidence in enumerate(network.split_by_line(network.confidence)):
         if confidence.mean() < MIN_CONFIDENCE:
             yield line, f"has a confidence of only {confidence.mean():.2f}"

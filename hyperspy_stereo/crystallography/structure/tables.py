@@ -23,6 +23,7 @@ from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors, unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
+from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,
     fits_no_candidate,
@@ -94,6 +95,8 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     table["basis"] = [answer.basis for answer in answers]
     if (is_depthless := find_depthless_lines(network)).any():
         table["has_depth"] = ~is_depthless
+    if (is_unplaced := find_unplaced_lines(network)).any():
+        table["is_placed"] = ~is_unplaced
     if (roles := line_roles(network)).any():
         table["kind"] = [Role(role).label for role in roles]
     return as_table(table, network.units)

@@ -94,13 +94,13 @@ class Follower:
         if target == source:
             return curve, 1.0
         ridges = self.ridges[target]
-        parallax = self._parallax[source, target]
-        if np.isnan(parallax).any():
-            parallax[:] = self._fit_parallax(source, target)
         expected = self.expect(curve, source, target)
         length = POINT_SPACING_PX * np.count_nonzero(ridges.view.contains(expected))
         if length == 0:
             return expected, 0.0
+        parallax = self._parallax[source, target]
+        if np.isnan(parallax).any():
+            parallax[:] = self._fit_parallax(source, target)
         trust = length / (length + HALF_TRUST_LENGTH * np.sqrt(np.trace(parallax)))
 
         covariance = parallax + SIDE_SIGMA_PX**2 * np.eye(2)

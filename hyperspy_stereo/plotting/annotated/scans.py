@@ -26,6 +26,7 @@ from hyperspy_stereo.lines.series.record import (
     reflection_labels,
     step_units,
 )
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
 from hyperspy_stereo.plotting.annotated.colouring import (
     choose_colour,
@@ -151,6 +152,8 @@ def draw_scan(
     ax.set_autoscale_on(False)
     label = reflection_labels(network)[index]
     prefix = f"image {image_number(network, index)}, " if kind_of(network).is_numbered else ""
+    if not find_placed_images(network)[index]:
+        prefix += "not placed, "
     move_above(ax, draw_g(ax, label, series.azimuths[index], rcParams["font.size"], prefix), "left")
     move_above(ax, scale_bar(ax, image.shape, series.steps[index], step_units(network)), "right")
 

@@ -19,6 +19,7 @@ from hyperspy_stereo.lines.series.findings import (
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.unplaced import name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.summary import were_junctions_sought
 from hyperspy_stereo.summaries import format_explained
@@ -87,6 +88,11 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         sentences.append(f"For {n_unknown} of the images, g was not known.")
     if left_out := record.get("left_out"):
         sentences.append(f"In addition, {_listed(left_out)} had to be left out.")
+    if unplaced := name_unplaced_images(network):
+        sentences.append(
+            f"No place was found for {_listed(unplaced)}; the lines there "
+            "were compared with no other image, and counted for no density."
+        )
     if n_summed := sum(record.get("is_summed_scan", [])):
         sentences.append(
             f"Of these images, {n_summed} came from 4D-STEM scans by a virtual detector."

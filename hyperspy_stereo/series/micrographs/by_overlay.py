@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -59,7 +60,7 @@ def reconstruct_planar(
         detected = detect_planar(recorded, device)
         bar.begin(STAGES[1])
         groups = group_images(recorded.notes.g @ crystal.reciprocal)
-        geometry = lay_out_views(detected, recorded.notes.names, groups)
+        geometry, is_placed = lay_out_views(detected, recorded.notes.names, groups)
         bar.begin(STAGES[2])
         posed = _pose_with_notes(geometry, recorded, crystal)
         foils, features = [None] * len(posed.images), read_views(geometry, device)
@@ -76,6 +77,7 @@ def reconstruct_planar(
         notes = recorded.notes.select(geometry.images)
         record = select_images(record | {"reindexed": []}, geometry.images, geometry.images)
         record = {"min_probability": MIN_PROBABILITY} | record | _describe_notes(notes, crystal)
+        record["is_placed"] = is_placed.tolist()
         record["depth_advice"] = _advise_tilt(survey.geometry, record["g"])
         template = make_template(posed, [recorded.images[n] for n in geometry.images], record)
         template = template.replaced(units="nm" if recorded.is_calibrated else "px")
@@ -84,10 +86,11 @@ def reconstruct_planar(
         findings = place_findings(survey.findings + survey.curves_aside, posed)
         network = assemble_on_images(template, segments, candidates, posed, None, findings)
         network = drop_unseen_lines(network)
+        _share_among_placed(network, posed, is_placed)
     note_microscope(network)
     warn_of_foreign_lines(network)
     warn_of_findings(network)
-    _warn_of_hidden_vectors(notes.g, candidates, template.crystal_frame)
+    _warn_of_hidden_vectors(notes.g[is_placed], candidates, template.crystal_frame)
     return network
 
 
@@ -115,6 +118,16 @@ def _pose_with_notes(geometry: Geometry, recorded: ImageSet, crystal: Crystal) -
         for image, g, azimuth in zip(posed.images, notes.g, azimuths, strict=True)
     ]
     return replace(posed, images=with_notes)
+
+
+def _share_among_placed(
+    network: DislocationNetwork, posed: PosedImages, is_placed: np.ndarray
+) -> None:
+    """Let the placed images alone decide the area in which lines count for a density."""
+    assert network.series is not None and network.image_shape is not None
+    placed = replace(posed, images=list(compress(posed.images, is_placed)))
+    shared_fraction = placed.as_recordings(network.image_shape).shared_fraction
+    network.series = replace(network.series, shared_fraction=shared_fraction)
 
 
 def _describe_notes(notes: Notes, crystal: Crystal) -> dict[str, Any]:

@@ -129,7 +129,7 @@ def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
 def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
     first_placed = series_record(network)["names"][0]
     if first_placed != first_given:
-        message = f"The result is in the frame of {first_placed}, as the first image is left out."
+        message = f"The result is in the frame of {first_placed}, as the first image is not placed."
         warnings.warn(message, CalibrationWarning, stacklevel=3)
 
 
