@@ -59,11 +59,12 @@ def detect_series(
     region: np.ndarray | None = None,
     device: str | None = None,
     marks: Mapping[int, Marks] | None = None,
+    resolves_loops: bool = False,
 ) -> DetectedViews:
     """Detect the lines of the images, around a mask of the first image if one is given."""
     wanted = None if region is None or region.all() else Region(images[0], region)
     boxes = np.array([wanted.context_in(each) if wanted else whole_box(each) for each in images])
-    pixel_size = choose_pixel_size(images, boxes, device)
+    pixel_size = choose_pixel_size(images, boxes, device, resolves_loops)
     views = detect_views(images, boxes, pixel_size, device)
 
     def in_view(index: int, pixels: np.ndarray) -> np.ndarray:

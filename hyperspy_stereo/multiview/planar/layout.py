@@ -36,7 +36,7 @@ def detect_planar(recorded: ImageSet, device: str | None) -> DetectedViews:
         longest_side = max(recorded.images[0].original_shape)
         nm_per_unit = min(NOMINAL_FIELD_NM / longest_side, NOMINAL_MAX_PIXEL_NM)
     in_nm = [replace(image, step=nm_per_unit * image.step) for image in recorded.images]
-    detected = detect_series(in_nm, recorded.region, device, recorded.marks)
+    detected = detect_series(in_nm, recorded.region, device, recorded.marks, resolves_loops=True)
     return detected._replace(pixel_size=detected.pixel_size / nm_per_unit)
 
 

@@ -21,6 +21,7 @@ TRIAL_SIDE_PX = 320
 MAX_TRIAL_IMAGES = 6
 MIN_TRIAL_PROBABILITY = 0.7
 MIN_PIXEL_NM = 1.7  # a finer one resolves partials and beads, and breaks their line
+MIN_LOOP_PIXEL_NM = 1.2  # the same where the lines need not be matched in depth
 COARSENING = 1.3
 MIN_COARSE_GAIN = 1.25  # of the detected length, for which the coarser pixel is taken
 MAX_ENLARGEMENT = 2.0
@@ -37,9 +38,15 @@ def whole_box(image: RecordedImage) -> np.ndarray:
 
 
 def choose_pixel_size(
-    images: Sequence[RecordedImage], boxes: np.ndarray, device: str | None = None
+    images: Sequence[RecordedImage],
+    boxes: np.ndarray,
+    device: str | None = None,
+    resolves_loops: bool = False,
 ) -> float:
-    """Return the working pixel in nm that suits the lines within boxes (S, 2, 2) of the images."""
+    """Return the working pixel in nm that suits the lines within boxes (S, 2, 2) of the images.
+
+    A pixel that `resolves_loops` bins a small image only as far as its narrow lines allow.
+    """
     detector_info()  # the weights are read once, before any thread asks for them
     sides = np.ptp(boxes, axis=1)
     finest = float(np.median([image.step for image in images])) / MAX_ENLARGEMENT
@@ -60,6 +67,14 @@ def choose_pixel_size(
         if np.isfinite(widths).any():
             wanted = max(float(np.nanmedian(widths)) / LINE_WIDTH_PX, MIN_PIXEL_NM)
             break
+
+    # Where a trial is too coarse for the lines, the detector joins small loops to wide chains, and
+    # the width is that of the chains. It is measured again in the given pixels.
+    unbinned = max(MAX_ENLARGEMENT * finest, MIN_LOOP_PIXEL_NM, sides.max() / LARGE_SIDE_PX)
+    if resolves_loops and wanted > unbinned:
+        widths = in_threads(partial(measure_width, pixel_size=unbinned), chosen)
+        if np.isfinite(widths).any():
+            wanted = np.clip(np.nanmedian(widths) / LINE_WIDTH_PX, unbinned, wanted)
 
     def measure_length(index: int, pixel_size: float) -> float:
         _, probability, _ = _detect(images[index], middle_of(index, wanted), pixel_size, device)
