@@ -11,6 +11,7 @@ from scipy import ndimage
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.further_reflections import list_reachable
 from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.light_field.by_hand.change import from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.answers import name_classes
@@ -21,8 +22,10 @@ from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE
 from hyperspy_stereo.multiview.polylines import Polylines, interpolate_along, resample
 from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.multiview.visibility.blank_areas import find_blank_areas
 from hyperspy_stereo.multiview.visibility.extinctions import (
     heed_extinctions,
     pool_inseparable,
@@ -233,8 +236,14 @@ def judge_on_images(
             image, resampled, zooms[::-1] * positions[:, index], detection[:, index]
         )
 
+    def find_blank_points(index: int) -> np.ndarray:
+        shown = positions[detection[:, index] > MIN_DETECTED_VISIBLE, index]
+        is_blank = find_blank_areas(recordings.images[index].astype(np.float32), shown)
+        return nearest_values(is_blank, positions[:, index])
+
     appearance = Appearance.stack(in_threads(measure_image, range(len(recordings.images))))
-    return judge_lines(appearance, resampled, modes, recordings.reflections, trust.T)
+    is_blank = np.array(in_threads(find_blank_points, range(len(recordings.images))))
+    return judge_lines(appearance, resampled, modes, recordings.reflections, trust.T, is_blank)
 
 
 def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:

@@ -22,6 +22,7 @@ CLEAR_LOG_ODDS = 1.5  # from that threshold, beyond which a line is judged in sp
 MIN_JUDGED_LOG_ODDS = 1.0  # from that threshold, without any obstacle
 REFLECTION_WEIGHT = 0.5  # of the mean of all tilts of a reflection, in the verdict on one
 MIN_INSIDE_POINTS = 2
+MAX_BLANK_FRACTION = 0.5  # of a line that can be called extinct
 MIN_CLEARANCE = 0.7  # mean along a line that is not overlapped
 # Relative to the amplitude of the visible lines nearby:
 MIN_STRONG_AMPLITUDE = 1.15
@@ -43,10 +44,12 @@ def judge_lines(
     modes: Sequence[str],
     reflections: np.ndarray,
     trust: np.ndarray | float = 1.0,
+    is_blank: np.ndarray | bool = False,
 ) -> Judgement:
     """Judge each line as a whole; of the `reflections` (S, 3), it only matters which are equal.
 
-    The `trust` (S, L) is below 1 where the position of a line in an image is uncertain.
+    The `trust` (S, L) is below 1 where the position of a line in an image is uncertain. A line is
+    not called extinct in an image that `is_blank` (S, N) at most of its points.
     """
     inputs = list_inputs(appearance, lines, modes)
     n_inside = lines.sum(inputs.is_inside)
@@ -69,13 +72,15 @@ def judge_lines(
     is_shaded = background > MIN_CONTOUR_BACKGROUND
     neighbours = list_neighbours(lines)
     is_drowned = is_extinct & find_drowning_areas(neighbours, background, is_shown & ~is_unclear)
+    is_blanked = average(is_blank * inputs.is_inside, inputs.is_inside) > MAX_BLANK_FRACTION
+    is_faint = is_blanked | find_faint_areas(neighbours, is_shown, is_extinct)
     amplitude = average(appearance.strengths[:, 2], appearance.clearance) ** 2
     detection = average(appearance.detection, appearance.clearance)
     conditions = {
         Verdict.OUTSIDE: ~is_in_view,
         Verdict.OVERLAPPED: is_unclear & is_crowded,
         Verdict.BEND_CONTOUR: (is_unclear & is_shaded) | is_drowned,
-        Verdict.FAINT_AREA: is_extinct & find_faint_areas(neighbours, is_shown, is_extinct),
+        Verdict.FAINT_AREA: is_extinct & is_faint,
         Verdict.UNCLEAR: (np.abs(margins) < MIN_JUDGED_LOG_ODDS) | (margins * of_reflection < 0),
         Verdict.STRONG: (margins > 0) & (amplitude > MIN_STRONG_AMPLITUDE),
         Verdict.VISIBLE: margins > 0,
