@@ -19,7 +19,7 @@ print(json.dumps([(each * (1, -1) + (0, 1)).tolist() for each in targets]))
 """
 PLACED = """
 network = reconstruct_series("figure", "Fe", show_progressbar=False)
-print(json.dumps(network.metadata.Stereo.Series.image_indices))
+print(json.dumps(network.metadata.Stereo.Series.is_placed))
 """
 INSPECTOR = 'network.inspect("figure")'
 CANVAS = "document.querySelector('.jupyter-matplotlib-canvas-div')"
@@ -48,7 +48,7 @@ def test_three_clicked_points_place_an_image(lab, browser, pictures):
     lab.open(page, [MARKER, PLACED, INSPECTOR], "reopened.ipynb")
     run(page, 0, 180)
     wait_for_text(page, "3 points place image 2")
-    assert printed(page, 1) == [0, 1]
+    assert printed(page, 1) == [True, True]
     run(page, 2, 180)
     wait_for_text(page, "Verdicts allow")
     press(page, "Image 2: (200)")

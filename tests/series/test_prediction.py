@@ -85,8 +85,8 @@ def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
 def test_networks_have_format_17_and_format_13_still_opens(tmp_path):
     path = network_of(junction()).save(tmp_path / "network.csv")
     text = path.read_text(encoding="utf-8")
-    assert "version: 17" in text
-    path.write_text(text.replace("version: 17", "version: 13"), encoding="utf-8")
+    assert "version: 18" in text
+    path.write_text(text.replace("version: 18", "version: 13"), encoding="utf-8")
     assert DislocationNetwork.load(path).series.prediction is None
 
 
