@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -11,6 +12,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.multiview.overlay.marks import map_positions
+from hyperspy_stereo.multiview.planar.chains import cut_chain
 from hyperspy_stereo.multiview.planar.ridges import RidgeMap
 from hyperspy_stereo.multiview.polylines import POINT_SPACING_PX, Polylines
 from hyperspy_stereo.multiview.views.line_view import LineView
@@ -162,21 +164,31 @@ def collect_tracks(follower: Follower, known: Sequence[np.ndarray] = ()) -> list
 def _track_in_parts(follower: Follower, curve: np.ndarray, source: int) -> list[Track]:
     """Return the tracks of a curve, which is cut where it runs on into a line of another vector."""
     track = follower.track(curve, source)
-    cuts = np.arange(MIN_PART_POINTS, len(curve) - MIN_PART_POINTS)
-    changes = np.zeros(len(cuts))
-    for ridges, path in zip(follower.ridges, track.paths, strict=True):
-        if ridges.view.contains(path).all():
-            sums = np.cumsum(nearest_values(ridges.view.probability, path))
-            before = sums[cuts] / (cuts + 1)
-            after = (sums[-1] - sums[cuts]) / (len(curve) - cuts - 1)
-            changes = np.maximum(changes, np.abs(after - before))
-    if changes.max(initial=0) < MIN_DETECTION_CHANGE:
-        return [track]
-    cut = cuts[
-        np.argmax(changes**2 * cuts * (len(curve) - cuts) * (changes >= MIN_DETECTION_CHANGE))
+    in_views = [
+        nearest_values(ridges.view.probability, path)
+        for ridges, path in zip(follower.ridges, track.paths, strict=True)
+        if ridges.view.contains(path).all()
     ]
-    first, second = curve[: cut + 1], curve[cut:]
-    return _track_in_parts(follower, first, source) + _track_in_parts(follower, second, source)
+    detection = np.reshape(in_views, (-1, len(curve)))
+    cuts = _find_largest_change(detection)
+    if not cuts:
+        cuts = cut_chain(curve, follower.ridges[source].measure_heights(curve), detection)
+    if not cuts:
+        return [track]
+    parts = [curve[first : last + 1] for first, last in pairwise([0, *cuts, len(curve) - 1])]
+    return [each for part in parts for each in _track_in_parts(follower, part, source)]
+
+
+def _find_largest_change(detection: np.ndarray) -> list[int]:
+    """Return the point, if any, at which the `detection` (S, n) of a curve changes for long."""
+    n_points = detection.shape[1]
+    cuts = np.arange(MIN_PART_POINTS, n_points - MIN_PART_POINTS)
+    sums = np.cumsum(detection, axis=1)
+    before = sums[:, cuts] / (cuts + 1)
+    after = (sums[:, -1:] - sums[:, cuts]) / (n_points - cuts - 1)
+    changes = np.abs(after - before).max(axis=0, initial=0)
+    merits = changes**2 * cuts * (n_points - cuts) * (changes >= MIN_DETECTION_CHANGE)
+    return [int(cuts[merits.argmax()])] if merits.any() else []
 
 
 def list_unexplained_curves(view: LineView, known: Sequence[np.ndarray]) -> list[np.ndarray]:

@@ -55,6 +55,11 @@ class RidgeMap:
         heights = self._sample(curve, radius=1).max(axis=(1, 2))
         return float(np.sort(heights)[int(CONTRAST_QUANTILE * len(heights))])
 
+    def measure_heights(self, curve: np.ndarray) -> np.ndarray:
+        """Return the height (n,) of the ridge at each point of a curve, give or take a pixel."""
+        doubled = np.repeat(curve, PIECE_POINTS, axis=0)  # so that each point is a piece
+        return self._sample(doubled, radius=1).max(axis=(1, 2))
+
     def measure_noise(self, curve: np.ndarray) -> float:
         """Return the standard deviation of that height for one piece, around a curve."""
         around = self._sample(curve, MAX_SHIFT_PX, NOISE_STRIDE_PX)
