@@ -56,6 +56,7 @@ NOT_SETTINGS = (
     "contours",
     "images",
     "boundary",
+    "removed",
 )
 
 

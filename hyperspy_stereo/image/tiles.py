@@ -105,6 +105,13 @@ def binned(image: np.ndarray, factor: int, crop: bool = False) -> np.ndarray:
     return reduce(np.add, (rows[:, k::factor] for k in range(factor))) / factor**2
 
 
+def unbinned(image: np.ndarray, binning: int, shape: tuple[int, ...]) -> np.ndarray:
+    """Return a binned image in its former shape, by repeating its pixels."""
+    rows = np.minimum(np.arange(shape[0]) // binning, image.shape[0] - 1)
+    columns = np.minimum(np.arange(shape[1]) // binning, image.shape[1] - 1)
+    return image[rows][:, columns]
+
+
 def resized(image: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
     """Resample an image over the same area, with antialiasing."""
     import torch

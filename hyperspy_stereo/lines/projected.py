@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 from scipy import ndimage
@@ -34,6 +34,8 @@ class ProjectedLines:
         Thickness of the foil along the beam and its 1-sigma, in `units`; NaN if not given.
     units : str
         Unit of all lengths.
+    removed_lines : list of (N, 2) ndarray
+        Lines that were detected, and then removed as fringes, traces or boundaries.
     """
 
     lines: list[np.ndarray]
@@ -41,6 +43,7 @@ class ProjectedLines:
     thickness: float
     thickness_error: float
     units: str
+    removed_lines: list[np.ndarray] = field(default_factory=list)
 
     @property
     def line_lengths(self) -> np.ndarray:
@@ -51,6 +54,11 @@ class ProjectedLines:
     def total_length(self) -> float:
         """Projected length of all lines."""
         return float(self.line_lengths.sum())
+
+    @property
+    def removed_length(self) -> float:
+        """Projected length of the `removed_lines`, which is no part of `total_length`."""
+        return float(sum(arc_length(line)[-1] for line in self.removed_lines))
 
     @property
     def density(self) -> float:
@@ -81,6 +89,8 @@ class ProjectedLines:
         if not np.isnan(self.thickness):
             density = format_with_error(self.density, self.density_error, self.density_units)
             text += f", density {density}"
+        if self.removed_lines:
+            text += f"; {self.removed_length:.4g} {self.units} were removed as artefacts"
         return printable(f"<ProjectedLines: {text}>")
 
 

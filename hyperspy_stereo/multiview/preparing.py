@@ -1,4 +1,4 @@
-"""Binning of an image, and the parts of it that show no specimen."""
+"""Binning of the images of a series, and their holes."""
 
 from __future__ import annotations
 
@@ -8,23 +8,15 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.image.burnt_in import (
-    burnt_in,
-    distinct_strips,
-    drawn_bars,
-    may_bear_drawings,
-)
-from hyperspy_stereo.image.margins import blank_margins, widened
+from hyperspy_stereo.image.tiles import unbinned
 
 # Images are read finely, as narrow lines need it. Their contrast is judged and fitted coarsely.
 MAX_FINE_STEP_NM = 2.2
 MIN_FINE_SIDE_PX = 512
 MAX_STEP_NM = 4.5
 MIN_SIDE_PX = 64
-MIN_DRAWN_SIDE_PX = 640  # of the sample in which drawings are sought; they grow with an image
 MAX_FILLED_SIDE_PX = 256  # a larger image is filled from a binned copy
 MIN_VALID_FRACTION = 0.75  # of the original pixels in a valid binned one
-MAX_BAR_FRACTION = 0.1  # of an image; more is an even background
 SMOOTHING_PX = 1.0
 
 # A hole is measured against the contrast from the brightest to the dark parts of the image.
@@ -35,11 +27,6 @@ MIN_HOLE_RADIUS_PX = 4
 HOLE_EDGE_PX = 3
 MIN_HOLE_FRACTION = 0.01
 MIN_FOIL_FRACTION = 0.25
-
-BACKGROUND_PX = 15  # side of the median filter that removes lines
-BACKGROUND_STRIDE_PX = 2
-TAIL_QUANTILE = 0.005
-MAX_JUDGED_SIDE_PX = 256
 
 
 def fine_binning_for(shape: tuple[int, ...], pixel_size: float) -> int:
@@ -60,36 +47,6 @@ def binned(image: np.ndarray, binning: int) -> np.ndarray:
     image = image[: height * binning, : width * binning].astype(np.float32, copy=False)
     rows = reduce(np.add, (image[first::binning] for first in range(binning)))
     return reduce(np.add, (rows[:, first::binning] for first in range(binning))) / binning**2
-
-
-def unbinned(image: np.ndarray, binning: int, shape: tuple[int, ...]) -> np.ndarray:
-    """Return a binned image in its former shape, by repeating its pixels."""
-    rows = np.minimum(np.arange(shape[0]) // binning, image.shape[0] - 1)
-    columns = np.minimum(np.arange(shape[1]) // binning, image.shape[1] - 1)
-    return image[rows][:, columns]
-
-
-def find_drawings(image: np.ndarray, other: np.ndarray | None) -> np.ndarray:
-    """Return the mask of bars, text, data strips, margins, and pixels that are no numbers.
-
-    Text is recognised by standing at the same position in an `other` image of the same shape.
-    """
-    is_drawn = ~np.isfinite(image)
-    image = _finite(image)
-    stride = min(image.shape) // MIN_DRAWN_SIDE_PX
-    if stride > 1:
-        sample = np.s_[::stride, ::stride]
-        in_sample = find_drawings(image[sample].copy(), None if other is None else other[sample])
-        if in_sample.any():
-            is_drawn |= unbinned(widened(in_sample), stride, image.shape)
-        return is_drawn
-    is_drawn |= widened(blank_margins(image)) | distinct_strips(image)
-    bars = drawn_bars(image, _noise(image))
-    if bars.mean() < MAX_BAR_FRACTION:
-        is_drawn |= bars
-    if other is not None and may_bear_drawings(image, other := _finite(other)):
-        is_drawn |= burnt_in(image, other, saturated=False)
-    return is_drawn
 
 
 def bin_and_mask(
@@ -136,30 +93,3 @@ def find_holes(image: np.ndarray) -> np.ndarray:
     if is_bright_foil.mean() > MAX_BRIGHT_FOIL_FRACTION or has_lines or not is_sharp:
         return nothing
     return is_hole
-
-
-def bright_to_dark(image: np.ndarray, is_valid: np.ndarray) -> float:
-    """Return how far the brightest details stand out of the background, over the darkest."""
-    smooth = ndi.gaussian_filter(image, SMOOTHING_PX)
-    stride = -(-max(image.shape) // MAX_JUDGED_SIDE_PX)
-    sample = smooth[::stride, ::stride]
-    coarse = sample[::BACKGROUND_STRIDE_PX, ::BACKGROUND_STRIDE_PX]
-    coarse = ndi.median_filter(coarse, BACKGROUND_PX // BACKGROUND_STRIDE_PX)
-    positions = np.indices(sample.shape) / BACKGROUND_STRIDE_PX
-    detail = sample - ndi.map_coordinates(coarse, positions, order=1, mode="nearest")
-    low, high = np.quantile(
-        detail[is_valid[::stride, ::stride]], [TAIL_QUANTILE, 1 - TAIL_QUANTILE]
-    )
-    resolution = max(1e-6 * np.ptp(sample), np.finfo(np.float32).tiny)
-    return float(max(high, resolution) / max(-low, resolution))
-
-
-def _finite(image: np.ndarray) -> np.ndarray:
-    is_finite = np.isfinite(image)
-    return image if is_finite.all() else np.where(is_finite, image, np.median(image[is_finite]))
-
-
-def _noise(image: np.ndarray) -> float:
-    """Return about the standard deviation of a pixel, from the differences between neighbours."""
-    rows = image[:: -(-len(image) // MAX_JUDGED_SIDE_PX)]
-    return float(np.median(np.abs(np.diff(rows, axis=1))))

@@ -291,6 +291,8 @@ def plot_detection(
     ax: Axes | None = None,
     pixel_size: float = 1.0,
     units: str = "px",
+    look_alikes: ArrayLike | None = None,
+    drawings: ArrayLike | None = None,
 ) -> Axes:
     """Show what was detected over the image: lines in orange, boundaries in blue.
 
@@ -304,6 +306,8 @@ def plot_detection(
         Full colour from here on; below, it fades out, so that doubtful lines show faintly.
     ax, pixel_size, units
         As in :func:`plot_anaglyph`.
+    look_alikes, drawings : array-like of shape (H, W), optional
+        Masks of the lines that were removed, in purple, and of what was left out, in green.
 
     Raises
     ------
@@ -325,6 +329,9 @@ def plot_detection(
         if values is not None:
             # Never opaque: the contrast of the line shows through.
             show_tint(ax, colour, 0.62 * np.clip(np.asarray(values, float) / threshold, 0, 1) ** 2)
+    for mask, colour, opacity in ((drawings, "green", 0.35), (look_alikes, "purple", 0.8)):
+        if mask is not None and np.any(mask):
+            show_tint(ax, colour, opacity * np.asarray(mask, float))
     scale_bar(ax, line.shape, pixel_size, units)
     return ax
 

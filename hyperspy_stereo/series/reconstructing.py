@@ -66,6 +66,7 @@ ONLY_FOR_IMAGES = (
     "collection_angle",
     "roi",
     "mode",
+    "polarity",
     "refine",
     "patterns",
     "pattern_rotation",
@@ -105,6 +106,7 @@ def reconstruct_series(
     pattern_rotation: float | None = None,
     microscope: DislocationNetwork | str | os.PathLike | None = None,
     mode: str | Sequence[str | None] | None = None,
+    polarity: str | None = None,
     refine: bool | None = None,
     collection_angle: float | None = None,
     roi: BaseROI | None = None,
@@ -182,6 +184,9 @@ def reconstruct_series(
     mode : {"BF-STEM", "ADF-STEM", "BF-TEM", "DF-TEM", "WB-TEM"} or sequence, optional
         The imaging mode of all images, or of each. By default it comes from the files, or else
         from the contrast; ``metadata.Stereo.Series`` says which.
+    polarity : {"auto", "dark", "bright"}, optional
+        Whether the lines of all images are darker or brighter than their background. By default
+        the lines themselves tell. An image that contradicts its mode is inverted as a negative.
     refine : bool, optional
         Whether the contrast of images is fitted, which needs bright-field STEM under at least two
         reflections. By default it is fitted where that takes a few minutes: up to about 0.5 µm on
@@ -259,6 +264,7 @@ def reconstruct_series(
         "collection_angle": collection_angle,
         "roi": roi,
         "mode": mode,
+        "polarity": polarity,
         "points": find_saved_points(scans, notes) if points is None else points,
     }
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)

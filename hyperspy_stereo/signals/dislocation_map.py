@@ -12,8 +12,9 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.image.burnt_in import data_strips
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.image.margins import blank_margins
+from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.image.ridge_detector import STRICT
+from hyperspy_stereo.lines.detection.view_maps import Removed
 from hyperspy_stereo.provenance import record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
@@ -100,8 +101,8 @@ class DislocationMap(ViewStack):
     """Probability (0 to 1) that a pixel shows a dislocation line, for each view.
 
     Navigation axis = view; one 2-D array is a map of one view. The images that the map was made
-    from and the probability of boundaries lie in ``metadata.Stereo.Detection`` (`images`,
-    `boundary`), and are sliced together with the map.
+    from, the probability of boundaries, and what was removed lie in ``metadata.Stereo.Detection``
+    (`images`, `boundary`, `removed`), and are sliced together with the map.
 
     See Also
     --------
@@ -117,6 +118,7 @@ class DislocationMap(ViewStack):
         *ViewStack._additional_slicing_targets,
         "metadata.Stereo.Detection.images",
         "metadata.Stereo.Detection.boundary",
+        "metadata.Stereo.Detection.removed",
     ]
 
     @classmethod
@@ -363,7 +365,8 @@ class DislocationMap(ViewStack):
         ProjectedLines
             With `total_length`, `density` and `density_error`. The density assumes that lines run
             in all directions alike, and misses those that this reflection does not show. Data
-            strips, blank margins and blank corners do not count as area.
+            strips, blank margins and lettering do not count as area. `removed_lines` and
+            `removed_length` are what the detection has taken for fringes, traces or boundaries.
 
         Examples
         --------
@@ -385,8 +388,15 @@ class DislocationMap(ViewStack):
             rows = np.flatnonzero(~data_strips(images[view]))
             is_specimen[:] = False
             is_specimen[rows] = ~blank_margins(images[view][rows])
+        look_alikes = []
+        if (removed := self.attached("removed")) is not None:
+            # The rim of a margin is masked with it, but shows the specimen.
+            is_specimen &= (removed[view] != Removed.DRAWING) | widened(~is_specimen)
+            look_alikes = trace_projected_lines(removed[view] == Removed.LOOK_ALIKE)
         lines = [pixel_size * line for line in trace_projected_lines(mask)]
-        return ProjectedLines(lines, float(is_specimen.sum()) * pixel_size**2, *foil, units)
+        area = float(is_specimen.sum()) * pixel_size**2
+        removed_lines = [pixel_size * line for line in look_alikes]
+        return ProjectedLines(lines, area, *foil, units, removed_lines)
 
     def edit(self, path: str | Path | None = None, **settings: Any) -> LineEditor:
         """Correct the lines by hand: delete, draw, join and cut them with the mouse.
@@ -486,6 +496,7 @@ class DislocationMap(ViewStack):
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines and boundaries on top; returns the axes.
 
+        Lines that were removed as look-alikes are purple, and lettering that was left out is green.
         `kwargs` are passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
         """
         from hyperspy_stereo.plotting.overlay import plot_detection
@@ -496,6 +507,9 @@ class DislocationMap(ViewStack):
             shown = in_memory(shown)
         lines, images, boundary = shown.data, shown.attached("images"), shown.attached("boundary")
         pixel_size, units = self._image_axes()
+        if (removed := shown.attached("removed")) is not None:
+            kwargs.setdefault("look_alikes", removed[0] == Removed.LOOK_ALIKE)
+            kwargs.setdefault("drawings", removed[0] == Removed.DRAWING)
         return plot_detection(
             lines if images is None else shown._shown(images)[0],
             lines,
@@ -506,7 +520,9 @@ class DislocationMap(ViewStack):
         )
 
     def attached(self, name: str) -> np.ndarray | None:
-        """The `images` or the `boundary` map that travel with this map, (V, H, W), or None.
+        """The `images`, `boundary` or `removed` map that travels with this map, (V, H, W), or None.
+
+        `removed` is 1 on drawings and margins, 2 on lines that are no dislocations, and else 0.
 
         Raises
         ------

@@ -365,8 +365,9 @@ class StereoPair(ViewStack):
         **settings
             "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
             ``augment=True`` makes more passes, slower and a little better; ``second_look=True``
-            traces pile-ups, and removes slip traces, fringes, curtains and particles; ``scales``,
-            ``device``.
+            traces pile-ups, and removes slip traces, fringes, curtains and particles;
+            ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which is otherwise
+            read from each image; ``scales``, ``device``.
             "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
 

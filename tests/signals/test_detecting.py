@@ -87,14 +87,14 @@ def test_default_method_is_the_one_constant(pair, tiny_detector):
     ("call", "error", "message"),
     [
         ({"method": "magic"}, ValueError, "must be one of"),
-        ({"method": "unet", "polarity": "bright"}, ValueError, r"method='ridge', polarity="),
+        ({"method": "unet", "polarity": "white"}, ValueError, 'Give "dark" or "bright"'),
         ({"method": "unet", "sensitivity": 2}, ValueError, "leave it out"),
         ({"method": "ridge", "weights": "x"}, ValueError, r"method='unet', weights="),
         ({"method": "ridge", "augment": True}, ValueError, r"method='unet'"),
         (
             {"method": "unet", "colour": 1},
             TypeError,
-            "there are augment, bundles, device, scales, second_look, straight_boundaries, weights",
+            "there are augment, bundles, device, polarity, scales, second_look, straight_bound",
         ),
         ({"method": "unet", "weights": "no-such-weights"}, ValueError, "no weights named"),
         ({"method": "unet", "weights": "model.pt"}, ValueError, "pickle"),

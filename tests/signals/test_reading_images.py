@@ -185,6 +185,17 @@ def test_a_given_mode_wins_but_is_compared_with_the_contrast():
             read(pair(), mode=mode)
 
 
+def test_negatives_are_inverted_unless_the_polarity_is_stated():
+    signals = pair()
+    with pytest.warns(ImageQualityWarning, match="as in a negative, and are inverted"):
+        recorded = read(signals, mode="WB-TEM")
+    assert recorded.record["is_negative"] == [True, True]
+    assert np.corrcoef(recorded.images[0].intensity.ravel(), signals[0].data.ravel())[0, 1] < -0.99
+    assert read(signals, mode="WB-TEM", polarity="bright").record["is_negative"] == [False, False]
+    with pytest.raises(ValueError, match='Give "dark" or "bright"'):
+        read(signals, polarity="negative")
+
+
 def test_too_much_is_refused_before_any_pixel_is_read():
     blank = as_signal(np.zeros((72, 72)), scale=100)
     huge = as_signal(np.broadcast_to(np.uint8(0), (8192, 8192)), scale=2)

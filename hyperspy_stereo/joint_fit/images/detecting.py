@@ -27,7 +27,9 @@ class Detection(NamedTuple):
 
 def detect_lines(image: RecordedImage, device: str | None = None) -> Detection:
     """Return the lines of any width in an image, and its boundaries."""
-    detect = partial(unet_probability, image.intensity, valid=image.is_valid, device=device)
+    detect = partial(
+        unet_probability, image.intensity, valid=image.is_valid, device=device, polarity="dark"
+    )
     maps = [detect(scales=each, straight_boundaries=False, bundles=False)[0] for each in SCALES]
     lines = np.max(maps, axis=0)
     is_boundary = np.zeros(lines.shape, bool)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import IntEnum
-from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -16,9 +15,8 @@ from scipy import ndimage
 from scipy.special import expit
 
 from hyperspy_stereo.image.tiles import in_tiles
-from hyperspy_stereo.lines.detection.network import Network, normalised
+from hyperspy_stereo.lines.detection.network import Network, load_shipped, normalised
 from hyperspy_stereo.neural.device import checked_device
-from hyperspy_stereo.neural.weights import load_weights, restore
 
 WEIGHTS = "specimen-features-1"
 KIND = "features"
@@ -96,15 +94,9 @@ def read_features(image: np.ndarray, device: str | None = None) -> Features:
     return decode_outputs(in_tiles(network.logits, normalised(image), multiple=network.multiple))
 
 
-@lru_cache(maxsize=2)
 def load_network(device: str) -> Network:
     """Return the U-Net on a device; it is read once in a process."""
-    from hyperspy_stereo.neural.unet import ResidualUNet, folded
-
-    state, info = load_weights(WEIGHTS, KIND)
-    module = ResidualUNet(**info["architecture"])
-    restore(module, state, WEIGHTS)
-    return Network(folded(module), device)
+    return load_shipped(WEIGHTS, KIND, device)
 
 
 def decode_outputs(outputs: np.ndarray) -> Features:

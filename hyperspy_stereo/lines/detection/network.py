@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -9,6 +10,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.bad_pixels import LIMIT
+from hyperspy_stereo.neural.weights import load_weights, restore
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -121,3 +123,14 @@ class Network:
                 self._device, torch.float32, memory_format=torch.channels_last
             )
             return self._module(given)[0]
+
+
+@lru_cache(maxsize=8)
+def load_shipped(name: str, kind: str, device: str) -> Network:
+    """Return a U-Net of the package on a device; it is read once in a process."""
+    from hyperspy_stereo.neural.unet import ResidualUNet, folded
+
+    state, info = load_weights(name, kind)
+    module = ResidualUNet(**info["architecture"])
+    restore(module, state, name)
+    return Network(folded(module), device)

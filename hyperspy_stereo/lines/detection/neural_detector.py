@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from scipy import ndimage as ndi
@@ -21,6 +21,7 @@ from hyperspy_stereo.image.tiles import in_tiles, lines_back, resized
 from hyperspy_stereo.lines.detection.adapted_look import Adaptation, split_state
 from hyperspy_stereo.lines.detection.detector_weights import (
     KIND,
+    DetectorWeights,
     calibrated,
     check_calibration,
     weights_name,
@@ -28,6 +29,7 @@ from hyperspy_stereo.lines.detection.detector_weights import (
 from hyperspy_stereo.lines.detection.doubting import find_doubted
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.network import Network, normalised
+from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, DARK, check_polarity, find_polarity
 from hyperspy_stereo.lines.detection.second_look import (
     ENLARGEMENT,
     SECOND_WEIGHTS,
@@ -40,11 +42,27 @@ from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
-if TYPE_CHECKING:
-    from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
-
 Maps = tuple[np.ndarray, np.ndarray]
 Window = tuple[slice, slice]
+
+
+class Detection(NamedTuple):
+    """What the networks find in one image.
+
+    Attributes
+    ----------
+    line, boundary : (H, W) float32 ndarray
+        The probabilities of `unet_probability`.
+    removed : (H, W) float32 ndarray
+        The probability that lines had before they were removed as look-alikes; 0 elsewhere.
+    scale : float
+        The factor by which the image was enlarged.
+    """
+
+    line: np.ndarray
+    boundary: np.ndarray
+    removed: np.ndarray
+    scale: float
 
 
 def with_missed(maps: Maps, last: Maps, coarser: Callable[[int], Maps], live: np.ndarray) -> Maps:
@@ -133,6 +151,7 @@ def unet_probability(
     straight_boundaries: bool = True,
     bundles: bool = True,
     second_look: bool = False,
+    polarity: str = AUTOMATIC,
 ) -> Maps:
     """Calibrated probabilities of dislocation lines and of boundaries in one view.
 
@@ -171,6 +190,10 @@ def unet_probability(
         Let a second network, trained on strained foils, see the view enlarged. It traces fine
         arrays such as pile-ups, and a third moves slip traces, fringes, curtains and particles
         to the boundaries. Only with ``scales="auto"``. A ``Micrograph`` turns it on by default.
+    polarity : {"auto", "dark", "bright"}, default "auto"
+        Whether lines are darker or brighter than their background; "auto" reads it from the lines
+        of the view. Bright lines are inverted for the networks, which know dark ones best. Only a
+        network that you have trained yourself sees the view as it is given.
 
     Returns
     -------
@@ -199,13 +222,12 @@ def unet_probability(
     >>> line.shape, boundary.dtype
     ((60, 80), dtype('float32'))
     """
-    maps, _ = detect_with_scale(
-        image, weights, scales, augment, valid, device, straight_boundaries, bundles, second_look
-    )
-    return maps
+    options = scales, augment, valid, device, straight_boundaries, bundles, second_look, polarity
+    detection = detect_image(image, weights, *options)
+    return detection.line, detection.boundary
 
 
-def detect_with_scale(
+def detect_image(
     image: np.ndarray,
     weights: DetectorWeights | str | os.PathLike | None = None,
     scales: str | float | Sequence[float] = "auto",
@@ -215,17 +237,26 @@ def detect_with_scale(
     straight_boundaries: bool = True,
     bundles: bool = True,
     second_look: bool = False,
-) -> tuple[Maps, float]:
-    """Return the maps of `unet_probability`, and the factor by which it enlarged the image."""
+    polarity: str = AUTOMATIC,
+) -> Detection:
+    """Return all that is found in an image; the arguments are those of `unet_probability`."""
     image = check_image(image)
     factors = _checked_scales(scales, image.shape)
     network, info = _detector(weights, device)
     tables = _calibrations(info)
-    image, dead = live_image(image, valid)
+    if check_polarity(polarity) == AUTOMATIC:
+        polarity = find_polarity(image, valid, device).name
+    sign = 1 if polarity == DARK else -1
+    with_dark_lines, dead = live_image(sign * image, valid)
     if dead.all():
-        return (np.zeros(image.shape, np.float32), np.zeros(image.shape, np.float32)), 1.0
-    if out_of_range(image):  # a few hot pixels would set the scale of the whole view
-        image = despike(image)
+        line, boundary, removed = np.zeros((3, *image.shape), np.float32)
+        return Detection(line, boundary, removed, 1.0)
+    if out_of_range(with_dark_lines):  # a few hot pixels would set the scale of the whole view
+        with_dark_lines = despike(with_dark_lines)
+    # A network that has learned from a user's images knows them as they are.
+    as_given = sign * with_dark_lines
+    is_shipped = info["name"] in [each.value for each in DetectorWeights]
+    image = with_dark_lines if is_shipped or network.adapted is not None else as_given
     # Not along the edge of a dead area.
     live = ndi.distance_transform_edt(~dead) > RIM if dead.any() else ~dead
 
@@ -305,22 +336,24 @@ def detect_with_scale(
         if bundles:
             line, boundary = with_bundles(line, boundary, closer)
     line, boundary = calibrated(line, tables[0]), calibrated(boundary, tables[1])
+    first_line = line
     if second_look and factors is None:
-        filled = with_smooth_fill(image, dead)
+        filled = with_smooth_fill(with_dark_lines, dead)
         enlarged = resized(filled, shape_at(factor * ENLARGEMENT))
         line, boundary = merge_looks((line, boundary), look_again(enlarged, SECOND_WEIGHTS, device))
         is_doubted = find_doubted(resized(filled, shape_at(factor)), line, device)
         boundary = np.where(is_doubted, np.maximum(line, boundary), boundary)
         line = np.where(is_doubted, 0, line)
     if network.adapted is not None:
-        line, boundary = _with_adapted(image, (line, boundary), factor, network, info)
+        line, boundary = _with_adapted(as_given, (line, boundary), factor, network, info)
     line = np.where(live, line, 0).astype(np.float32)
     boundary = np.where(live, boundary, 0).astype(np.float32)
     if straight_boundaries:
         through = through_lines(line, boundary)
         boundary = np.where(through, np.maximum(line, boundary), boundary)
         line = np.where(through, 0, line)
-    return (line, boundary), factor
+    removed = np.where(live & (line == 0), first_line, 0).astype(np.float32)
+    return Detection(line, boundary, removed, factor)
 
 
 def _with_adapted(

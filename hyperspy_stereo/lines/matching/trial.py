@@ -22,7 +22,12 @@ def matches_precisely(
     margins = [max(size - MAX_SIDE_PX, 0) // 2 for size in images.shape[1:]]
     middle = tuple(slice(margin, margin + MAX_SIDE_PX) for margin in margins)
     images, valid = images[:, *middle], None if inside is None else inside[middle]
-    lines = np.array([unet_probability(image, valid=valid, device=device)[0] for image in images])
+    lines = np.array(
+        [
+            unet_probability(image, valid=valid, device=device, polarity="dark")[0]
+            for image in images
+        ]
+    )
     strict, permissive = thresholds(detector_info(None)[1])
     matches = match_views(images, lines > strict, candidates=lines > permissive, offsets=offsets)[0]
     is_matched = matches.confidence >= MIN_CONFIDENCE

@@ -11,6 +11,7 @@ from scipy import ndimage
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
+from hyperspy_stereo.lines.detection.polarity import DARK
 from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.multiview.views.line_view import MIN_SIDE_PX, LineView
 from hyperspy_stereo.threads import in_threads
@@ -128,6 +129,6 @@ def _detect(
         image = -image
     is_valid = ndimage.affine_transform(recorded.is_valid[window], order=0, **grid)
     probability, _ = unet_probability(
-        image, scales=1.0, valid=is_valid, device=device, straight_boundaries=False
+        image, scales=1.0, valid=is_valid, device=device, straight_boundaries=False, polarity=DARK
     )
     return image, probability, is_valid

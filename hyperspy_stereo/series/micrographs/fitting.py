@@ -65,7 +65,7 @@ def reconstruct_images(
         _refuse_refining(
             by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
         )
-    recorded = read_images(signals, crystal, **settings)
+    recorded = read_images(signals, crystal, device=device, **settings)
     record = describe_images(recorded, crystal)
     if min_probability is not None:
         record["min_probability"] = min_probability

@@ -13,6 +13,9 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.tiles import unbinned
+from hyperspy_stereo.lines.detection.drawings import find_drawings
+from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
 from hyperspy_stereo.multiview import preparing
 from hyperspy_stereo.multiview.notes.notes import Notes, list_missing, one_per_image
@@ -75,6 +78,8 @@ def read_images(
     patterns: Any = None,
     pattern_rotation: float | None = None,
     points: Any = None,
+    polarity: str | None = None,
+    device: str | None = None,
 ) -> ImageSet:
     """Check, bin and mask the images or 4D scans of a series, and complete their notes.
 
@@ -114,6 +119,7 @@ def read_images(
     pixel_sizes = _read_pixel_sizes(signals, names, roi, is_calibrated)
     size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes) if is_calibrated else []
     typed_modes = modes.checked_modes(mode, len(signals))
+    polarity = AUTOMATIC if polarity is None else check_polarity(polarity)
     has_energy = any(map(conditions.has_energy, signals))
     energy = conditions.common_energy(signals, names) if has_energy else np.nan
     convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
@@ -131,12 +137,12 @@ def read_images(
     images: list[RecordedImage] = []
     for first in range(0, len(signals), BATCH_IMAGES):
         batch = range(first, min(first + BATCH_IMAGES, len(signals)))
-        images += _read_batch(signals, names, batch, detector_radius)
+        images += _read_batch(signals, names, batch, detector_radius, device)
     _refuse_copies(images)
     marks = read_marks(points, images)
     marked_points = [[index, *row] for index in marks for row in np.hstack(marks[index]).tolist()]
     chosen, mode_sources, is_negative = modes.choose_modes(
-        signals, images, typed_modes, convergence is not None
+        signals, images, typed_modes, convergence is not None, polarity, device
     )
     images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
     for index in np.flatnonzero(is_negative).tolist():
@@ -292,7 +298,11 @@ def _with_contrast(image: np.ndarray) -> np.ndarray:
 
 
 def _read_batch(
-    signals: list[Signal2D], names: list[str], batch: range, detector_radius: float
+    signals: list[Signal2D],
+    names: list[str],
+    batch: range,
+    detector_radius: float,
+    device: str | None,
 ) -> list[RecordedImage]:
     """Return some of the images of a series, binned and with their drawings masked."""
     partners = {index: _find_partner(signals, index) for index in batch}
@@ -305,7 +315,7 @@ def _read_batch(
     def prepare(index: int) -> RecordedImage:
         partner = originals.get(partners[index])
         with prefix_refusals(names[index]):
-            return _recorded(signals[index], names[index], originals[index], partner)
+            return _recorded(signals[index], names[index], originals[index], partner, device)
 
     return in_threads(prepare, batch)
 
@@ -338,17 +348,21 @@ def _mask_holes(image: RecordedImage) -> RecordedImage:
     is_hole = preparing.find_holes(preparing.binned(image.intensity, binning))
     if not is_hole.any():
         return image
-    is_hole = preparing.unbinned(is_hole, binning, shape)
+    is_hole = unbinned(is_hole, binning, shape)
     intensity, is_valid = preparing.bin_and_mask(image.intensity, is_hole | ~image.is_valid, 1)
     return replace(image, intensity=intensity, is_valid=is_valid)
 
 
 def _recorded(
-    signal: Signal2D, name: str, original: np.ndarray, partner: np.ndarray | None
+    signal: Signal2D,
+    name: str,
+    original: np.ndarray,
+    partner: np.ndarray | None,
+    device: str | None,
 ) -> RecordedImage:
     is_drawn = np.zeros(original.shape, bool)
     if is_image(signal):
-        is_drawn = preparing.find_drawings(original, partner)
+        is_drawn = find_drawings(original, partner, device)
     pixel_size = pixel_size_of(signal) if has_pixel_size(signal) else 1.0
     binning = preparing.fine_binning_for(original.shape, pixel_size)
     intensity, is_valid = preparing.bin_and_mask(original, is_drawn, binning)

@@ -10,7 +10,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
-from hyperspy_stereo.multiview.preparing import binned, binning_for, bright_to_dark
+from hyperspy_stereo.lines.detection.polarity import (
+    AUTOMATIC,
+    BRIGHT,
+    DARK,
+    Polarity,
+    combine_polarities,
+    find_polarity,
+)
 from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.reading.tags import read_illumination
@@ -29,11 +36,6 @@ WORDS = {
     r"([bd]f)?stem": ("BF-STEM", "ADF-STEM"),
     r"[bd]f[ _-]?tem": ("BF-TEM", "DF-TEM", "WB-TEM"),
 }
-# Ratios of bright to dark details, or their inverses.
-SERIES_RATIO = 1.25  # from which the mean of a series tells its polarity
-NEGATIVE_RATIO = 1.3  # the same against a known mode
-IMAGE_RATIO = 2.0  # the same for one image; measured bright-field images have 0.3 to 1.6
-OUTLIER_RATIO = 2.0  # between one image and the median of its series
 CHOICES = ", ".join(f'"{mode}"' for mode in MODES)
 
 
@@ -98,40 +100,44 @@ def choose_modes(
     images: Sequence[RecordedImage],
     typed: Sequence[str | None],
     has_probe: bool,
+    polarity: str = AUTOMATIC,
+    device: str | None = None,
 ) -> ChosenModes:
     """Return the modes of a series, and warn of those that are guessed or look wrong."""
     candidates = [
         [mode] if mode else read_possible_modes(signal)
         for mode, signal in zip(typed, signals, strict=True)
     ]
-    log_ratios = np.log(in_threads(_measure_polarity, images))
-    is_open = np.array([len(set(map(has_dark_lines, modes))) > 1 for modes in candidates])
-    common = float(log_ratios[is_open].mean()) if is_open.any() else 0.0
-    # Bright field is the commoner, so that it is taken in doubt.
-    is_series_dark = common < np.log(SERIES_RATIO)
+    expected = [_expect_dark_lines(modes) for modes in candidates]
+    is_stated = polarity != AUTOMATIC
+    if is_stated:
+        measured = [Polarity(polarity == DARK, 1.0 if polarity == DARK else -1.0)] * len(images)
+    else:
+        measured = in_threads(
+            lambda image: find_polarity(image.intensity, image.is_valid, device), images
+        )
 
-    chosen = ChosenModes([], [], _find_negatives(candidates, log_ratios))
+    chosen = ChosenModes([], [], [])
     doubts: dict[str, list[str]] = {}
     for index, modes in enumerate(candidates):
-        is_distinct = abs(log_ratios[index]) > np.log(IMAGE_RATIO)
-        looks_dark = log_ratios[index] < 0 if is_distinct else is_series_dark
-        if is_open[index]:
-            modes = [mode for mode in modes if has_dark_lines(mode) == looks_dark]
+        is_open = expected[index] is None
+        alike = [each for each, e in zip(measured, expected, strict=True) if e == expected[index]]
+        is_dark, doubt = _choose_polarity(measured[index], alike, expected[index])
+        if is_open:
+            modes = [mode for mode in modes if has_dark_lines(mode) == is_dark]
         mode = next((mode for mode in modes if is_scanned(mode) == has_probe), modes[0])
+        is_negative = is_dark != has_dark_lines(mode)
         chosen.modes.append(mode)
-        chosen.sources.append("given" if typed[index] else "contrast" if is_open[index] else "file")
+        chosen.sources.append("given" if typed[index] else "contrast" if is_open else "file")
+        chosen.is_negative.append(is_negative)
 
-        if chosen.is_negative[index]:
-            looks = "bright" if has_dark_lines(mode) else "dark"
+        if is_negative and not is_stated:
+            looks = DARK if is_dark else BRIGHT
             reason = f"but the lines seem to be {looks}, as in a negative, and are inverted"
-        elif is_distinct and looks_dark != has_dark_lines(mode):
-            reason = f"but the lines seem to be {'dark' if looks_dark else 'bright'}"
-        elif is_open[index] and not is_distinct and _is_opposite(log_ratios, index, looks_dark):
-            reason = "as that of the other images, but the contrast seems to be the opposite"
-        elif is_open[index] and not looks_dark:
+        elif doubt:
+            reason = doubt
+        elif is_open and not is_dark and not is_stated:
             reason = "because the lines seem to be bright"
-        elif is_open[index] and not is_distinct and common > 0:
-            reason = "but the contrast does not tell whether the lines are dark or bright"
         elif not has_probe and len(set(map(is_scanned, modes))) > 1:
             reason = "because neither the files nor a convergence_angle tell of a probe"
         else:
@@ -142,32 +148,36 @@ def choose_modes(
         subject = "all images" if len(names) == len(images) else ", ".join(names)
         warnings.warn(
             f"The mode of {subject} is taken to be {doubt}. If that is wrong, give the "
-            f"right mode, once or for each image: {CHOICES}.",
+            f"right mode, once or for each image: {CHOICES}. The look of the lines is stated by "
+            'polarity="dark" or "bright".',
             ImageQualityWarning,
             stacklevel=4,
         )
     return chosen
 
 
-def _is_opposite(log_ratios: np.ndarray, index: int, is_dark: bool) -> bool:
-    """Return whether one image leans away from a polarity, and far from the other images."""
-    against = log_ratios if is_dark else -log_ratios
-    excess = against[index] - np.median(np.delete(against, index))
-    return bool(against[index] > 0 and excess > np.log(OUTLIER_RATIO))
+def _expect_dark_lines(modes: Sequence[str]) -> bool | None:
+    """Return whether all possible modes of an image have dark lines; None if they differ."""
+    polarities = set(map(has_dark_lines, modes))
+    return polarities.pop() if len(polarities) == 1 else None
 
 
-def _find_negatives(candidates: Sequence[Sequence[str]], log_ratios: np.ndarray) -> list[bool]:
-    """Return which images are negatives; those whose modes have one polarity decide together."""
-    is_negative = np.zeros(len(candidates), bool)
-    for is_dark, sign in ((True, 1), (False, -1)):
-        is_meant = [set(map(has_dark_lines, modes)) == {is_dark} for modes in candidates]
-        if any(is_meant):
-            against_mode = sign * log_ratios[is_meant]
-            are_most_negative = np.median(against_mode) > np.log(NEGATIVE_RATIO)
-            is_negative[is_meant] = are_most_negative & (against_mode > -np.log(IMAGE_RATIO))
-    return is_negative.tolist()
+def _choose_polarity(
+    own: Polarity, alike: Sequence[Polarity], expected: bool | None
+) -> tuple[bool, str]:
+    """Return whether the lines of an image are dark, and any doubt of that in words.
 
-
-def _measure_polarity(image: RecordedImage) -> float:
-    binning = binning_for(image.intensity.shape, image.step)
-    return bright_to_dark(binned(image.intensity, binning), binned(image.is_valid, binning) > 0.5)
+    A distinct image decides for itself. Next come the images whose modes are `alike`, itself
+    included, and then the polarity that is `expected` of its mode.
+    """
+    if own.is_distinct:
+        return own.is_dark, ""
+    common = combine_polarities(alike)
+    if common.balance and not common.is_doubtful:
+        is_opposite = own.balance * common.balance < 0 and not own.is_doubtful
+        doubt = "as that of the other images, but the contrast seems to be the opposite"
+        return common.is_dark, doubt if is_opposite else ""
+    is_dark = common.is_dark if expected is None else expected
+    is_unsupported = common.is_doubtful and (expected is None or common.is_dark != expected)
+    doubt = "but the contrast does not tell whether the lines are dark or bright"
+    return is_dark, doubt if is_unsupported else ""

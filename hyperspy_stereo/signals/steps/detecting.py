@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo import cluster
-from hyperspy_stereo.image.burnt_in import (
-    burnt_in,
-    data_strips,
-    painted_over,
-    partners,
-    picture_rows,
-)
+from hyperspy_stereo.image.burnt_in import data_strips, partners, picture_rows
 from hyperspy_stereo.image.limits import LARGE_PIXELS
-from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT, ridge_probability
+from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
+from hyperspy_stereo.lines.detection.polarity import DARK, Polarity, check_polarity
+from hyperspy_stereo.lines.detection.view_maps import (
+    ViewMaps,
+    detect_view,
+    measure_removed_fraction,
+)
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
@@ -39,6 +38,7 @@ OPTIONS = {
         "augment",
         "bundles",
         "device",
+        "polarity",
         "scales",
         "second_look",
         "straight_boundaries",
@@ -52,6 +52,8 @@ AT_ONCE = 2
 #: Share of their noise that cleaned views keep for the detector: it hides the mottle that is left,
 #: in which faint lines could be seen.
 KEPT_NOISE = 0.1
+MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns
+ATTACHED = ("images", "boundary", "removed")  # the maps that travel with a map of lines
 
 
 def detected(
@@ -65,18 +67,14 @@ def detected(
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
     _checks.image_array(views[0], "a view")
-    run, record = (_by_network if method == "unet" else _by_ridges)(settings)
+    record = settings
+    if method == "unet":
+        settings, record = _prepare_network(settings, bears_text(pair))
 
-    def both(image: np.ndarray, other: np.ndarray | None = None) -> np.ndarray:
+    def detect(image: np.ndarray, other: np.ndarray | None = None) -> ViewMaps:
         _checks.finite_image(image, "a view")
         _checks.warn_if_constant(image)
-        if other is None:
-            return np.stack(run(image, valid=inside))
-        drawn = burnt_in(image, other, saturated=False)
-        rows, maps = picture_rows(drawn), np.zeros((2, *image.shape), np.float32)
-        shown = image[rows]
-        maps[:, rows] = run(painted_over(shown, drawn[rows]) if drawn[rows].any() else shown)
-        return np.where(drawn, np.float32(0), maps)
+        return detect_view(image, other, inside, method, settings)
 
     groups = dense_groups(pair)
     looked_at = views if groups is None else groups.means(views)
@@ -85,33 +83,40 @@ def detected(
         compared.append(looked_at[partners(len(looked_at))])
     maps: np.ndarray | Array
     if pair._lazy:
-        maps = _in_blocks(both, *compared)
+        maps = _in_blocks(detect, *compared)
     else:
-        tasks = [dask.delayed(both)(*images) for images in zip(*compared, strict=True)]
+        tasks = [dask.delayed(detect)(*images) for images in zip(*compared, strict=True)]
         workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
         with progress(show_progressbar, SHORT), shared_threads(workers):
-            maps = np.stack(dask.compute(*tasks, scheduler="threads", num_workers=workers), axis=1)
+            results = dask.compute(*tasks, scheduler="threads", num_workers=workers)
+        maps = np.stack([_stack_maps(result) for result in results], axis=1)
         rows = slice(None) if len(compared) == 1 else rows_without_strips(looked_at)
         if method == "unet":  # what the limits are read from are calibrated probabilities
             boundaries = maps[1][:, rows] if _looked_twice(record) else None
             _warn(looked_at[:, rows], maps[0][:, rows], boundaries, record["threshold"], groups)
             record |= _likeness_record(looked_at[:, rows], inside, settings)
+            record |= _report_polarities([result.polarity for result in results])
+            _warn_of_removed_lines(maps[0] > record["threshold"], maps[2])
     if groups is not None:
         maps = maps[:, groups.nearest]
         record = {**record, "seen_from": groups.means(pair.incidence)[groups.nearest]}
-    return as_map(pair, maps[0], maps[1], {"method": method, **record})
+    return as_map(pair, maps[0], maps[1], {"method": method, **record}, maps[2].astype(np.uint8))
 
 
-def _in_blocks(both: Callable, *views: np.ndarray | Array) -> Array:
-    """(2, V, H, W) what `both` makes of each view of dask arrays (V, H, W), one task for each."""
+def _stack_maps(result: ViewMaps) -> np.ndarray:
+    return np.stack([result.line, result.boundary, result.removed])
+
+
+def _in_blocks(detect: Callable[..., ViewMaps], *views: np.ndarray | Array) -> Array:
+    """Return the three maps (3, V, H, W) of dask arrays (V, H, W), with one task for each view."""
     import dask.array as da
 
     whole = [da.asarray(each).rechunk({0: 1, 1: -1, 2: -1}) for each in views]
     return da.map_blocks(
-        lambda *blocks: both(*(block[0] for block in blocks))[:, None],
+        lambda *blocks: _stack_maps(detect(*(block[0] for block in blocks)))[:, None],
         *whole,
         new_axis=0,
-        chunks=((2,), *whole[0].chunks),
+        chunks=((3,), *whole[0].chunks),
         dtype=np.float32,
         meta=np.empty((0, 0, 0, 0), np.float32),
     )
@@ -155,7 +160,7 @@ def dense_groups(views: ViewStack) -> ViewGroups | None:
 
 def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStack:
     """A lazy map and what travels with it, in one pass over the scan and not one for each."""
-    names = [n for n in ("images", "boundary") if maps.metadata.has_item(f"Stereo.Detection.{n}")]
+    names = [n for n in ATTACHED if maps.metadata.has_item(f"Stereo.Detection.{n}")]
     signals = [maps.metadata.get_item(f"Stereo.Detection.{name}") for name in names]
     with progress(show_progressbar, SHORT):
         data, *others = cluster.computed(maps.data, *(signal.data for signal in signals))
@@ -227,30 +232,52 @@ def _warn(
         warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=stacklevel)
 
 
-def _by_ridges(settings: dict) -> tuple[Callable, dict]:
-    """The ridge filter with its options, and what to write down about it."""
-    return partial(ridge_probability, **settings), settings
+def _report_polarities(polarities: Sequence[Polarity | None]) -> dict[str, Any]:
+    """Return the record of the polarities that were measured, and warn of doubtful ones."""
+    measured = [polarity for polarity in polarities if polarity is not None]
+    for number, polarity in enumerate(measured):
+        if polarity.is_doubtful:
+            warnings.warn(
+                f"view {number}: the lines are taken to be {polarity.name}, but nearly as many "
+                'have the opposite contrast, as fringes do. State polarity="dark" or "bright".',
+                ImageQualityWarning,
+                stacklevel=5,
+            )
+    return {"found_polarity": [polarity.name for polarity in measured]} if measured else {}
 
 
-def _by_network(settings: dict) -> tuple[Callable, dict]:
-    """The trained network with its options, and what to write down about it."""
+def _warn_of_removed_lines(masks: np.ndarray, removed: np.ndarray) -> None:
+    """Warn of views in which much of the detected length was removed as look-alikes."""
+    for number, (mask, labels) in enumerate(zip(masks, removed, strict=True)):
+        fraction = measure_removed_fraction(mask, labels)
+        if fraction > MAX_REMOVED_FRACTION:
+            warnings.warn(
+                f"view {number}: {fraction:.0%} of the detected length was removed as fringes, "
+                "traces or boundaries; plot_overlay() shows it in purple. If those are "
+                "dislocations, give second_look=False and straight_boundaries=False.",
+                ImageQualityWarning,
+                stacklevel=5,
+            )
+
+
+def _prepare_network(settings: dict, is_micrograph: bool) -> tuple[dict, dict]:
+    """Return all settings of the trained network, and what to write down about it."""
     from hyperspy_stereo.lines.detection.detector_weights import thresholds
-    from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
+    from hyperspy_stereo.lines.detection.neural_detector import detector_info
 
     # Weights that cannot be used are refused here and not in some worker later; the worker gets
     # where they lie, and reads them once.
     path, info = detector_info(settings.get("weights"))
     known = {key: info[key] for key in ("name", "version", "sha256")}
     strict, permissive = thresholds(info)
-    return partial(unet_probability, **{**settings, "weights": path}), {
-        **settings,
-        "weights": known,
-        "threshold": strict,
-        "candidate_threshold": permissive,
-    }
+    # In the views of a scan, one line is dark in places and bright in others: none is inverted.
+    default = AUTOMATIC if is_micrograph or _looked_twice(settings) else DARK
+    polarity = check_polarity(settings.get("polarity", default))
+    record = {**settings, "weights": known, "threshold": strict, "candidate_threshold": permissive}
+    return {**settings, "weights": path, "polarity": polarity}, record
 
 
-def as_map(pair: ViewStack, line, boundary, detection: dict) -> ViewStack:
+def as_map(pair: ViewStack, line, boundary, detection: dict, removed=None) -> ViewStack:
     """A DislocationMap with the calibration and state of `pair` and its images attached."""
     from hyperspy_stereo.signals.dislocation_map import DislocationMap, LazyDislocationMap
 
@@ -271,8 +298,9 @@ def as_map(pair: ViewStack, line, boundary, detection: dict) -> ViewStack:
     if result.metadata.has_item(RECORDED):
         del result.metadata.Stereo.Denoising.images
     result.metadata.set_item("Stereo.Detection.images", plain(images, axes))
-    if boundary is not None:
-        result.metadata.set_item("Stereo.Detection.boundary", plain(boundary.reshape(shape), axes))
+    for name, values in (("boundary", boundary), ("removed", removed)):
+        if values is not None:
+            result.metadata.set_item(f"Stereo.Detection.{name}", plain(values.reshape(shape), axes))
     return result
 
 

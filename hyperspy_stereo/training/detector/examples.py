@@ -20,7 +20,7 @@ from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import (
     Maps,
     adapted_channels,
-    detect_with_scale,
+    detect_image,
     detector_info,
     prepared_image,
 )
@@ -112,9 +112,8 @@ def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
         if view > 0 and (is_repeated or (label & IGNORE).all()):
             continue
         rows = picture_rows(data_strips(image)[:, None])
-        start, scale = detect_with_scale(
-            image[rows], weights, straight_boundaries=False, second_look=True
-        )
+        found = detect_image(image[rows], weights, straight_boundaries=False, second_look=True)
+        start, scale = (found.line, found.boundary), found.scale
         examples.append(Example(prepared_image(image[rows]), label[rows], start, threshold, scale))
     return examples
 

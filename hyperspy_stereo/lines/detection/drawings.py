@@ -1,0 +1,66 @@
+"""The parts of an image that show no specimen: margins, data strips, and all that was drawn."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.image.burnt_in import (
+    burnt_in,
+    distinct_strips,
+    drawn_bars,
+    may_bear_drawings,
+    picture_rows,
+)
+from hyperspy_stereo.image.margins import blank_margins, widened
+from hyperspy_stereo.image.tiles import unbinned
+
+MIN_SAMPLE_SIDE_PX = 640  # of the sample in which drawings are sought; they grow with an image
+MAX_BAR_FRACTION = 0.1  # of an image; more is an even background
+MAX_NOISE_ROWS = 256
+MIN_GAP_PX = 9  # between drawings; a narrower strip of the specimen shows no line
+
+
+def find_drawings(
+    image: np.ndarray, other: np.ndarray | None = None, device: str | None = None
+) -> np.ndarray:
+    """Return the mask of lettering, data strips, margins, and pixels that are no numbers.
+
+    Faint text is also recognised by standing at the same position in an `other` image of the same
+    shape.
+    """
+    is_drawn = ~np.isfinite(image)
+    image = _finite(image)
+    stride = max(min(image.shape) // MIN_SAMPLE_SIDE_PX, 1)
+    sample = np.s_[::stride, ::stride]
+    in_sample = _find_plain_areas(image[sample], None if other is None else _finite(other[sample]))
+    if in_sample.any():
+        is_drawn |= unbinned(widened(in_sample), stride, image.shape) if stride > 1 else in_sample
+    if not is_drawn.any():
+        return is_drawn
+    return ndimage.minimum_filter(ndimage.maximum_filter(is_drawn, MIN_GAP_PX), MIN_GAP_PX)
+
+
+def _find_plain_areas(image: np.ndarray, other: np.ndarray | None) -> np.ndarray:
+    """Return the margins, strips, bars and rows of text, which all have one grey level."""
+    image = np.ascontiguousarray(image)
+    is_drawn = distinct_strips(image)
+    if other is not None and may_bear_drawings(image, other):
+        is_drawn |= burnt_in(image, other, saturated=False)
+    rows = picture_rows(is_drawn)
+    is_drawn[rows] |= widened(blank_margins(image[rows]))
+    bars = drawn_bars(image[rows], _noise(image[rows]))
+    if bars.mean() < MAX_BAR_FRACTION:
+        is_drawn[rows] |= bars
+    return is_drawn
+
+
+def _finite(image: np.ndarray) -> np.ndarray:
+    is_finite = np.isfinite(image)
+    return image if is_finite.all() else np.where(is_finite, image, np.median(image[is_finite]))
+
+
+def _noise(image: np.ndarray) -> float:
+    """Return about the standard deviation of a pixel, from the differences between neighbours."""
+    rows = image[:: -(-len(image) // MAX_NOISE_ROWS)]
+    return float(np.median(np.abs(np.diff(rows, axis=1))))

@@ -1,0 +1,55 @@
+"""The polarity of an image comes from its lines, can be stated, and warns where it is unsure."""
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import Micrograph, StereoPair
+from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+
+def foil(contrasts, seed=0, side=96):
+    """Wavy lines of the given contrasts, side by side; negative ones are dark."""
+    y, x = np.mgrid[:side, :side]
+    image = np.random.default_rng(seed).normal(100, 3, x.shape)
+    for number, contrast in enumerate(contrasts):
+        centre = side * (number + 0.5) / len(contrasts) + 5 * np.sin(y / 11 + number)
+        image += contrast * np.exp(-((x - centre) ** 2) / 6)
+    return image
+
+
+def test_distinct_images_decide_for_those_that_were_recorded_alike():
+    fringes, lines = Polarity(True, 0.4), Polarity(False, -0.8)
+    assert not combine_polarities([fringes, fringes, fringes, lines]).is_dark
+    assert combine_polarities([fringes, Polarity(False, 0.0)]).balance == 0.4
+
+
+def test_an_image_and_its_negative_get_opposite_answers():
+    image = foil([-30, -30, 25])
+    positive, negative = find_polarity(image), find_polarity(255 - image)
+    assert positive.is_dark
+    assert not negative.is_dark
+    assert negative.balance == pytest.approx(-positive.balance, abs=0.01)
+
+
+def test_lines_outweigh_stronger_spots_of_the_other_polarity():
+    image = foil([-20, -20])
+    y, x = np.mgrid[:96, :96]
+    for row in (15, 48, 80):
+        image += 120 * np.exp(-((x - 48) ** 2 + (y - row) ** 2) / 10)
+    assert find_polarity(image).is_dark
+
+
+def test_the_polarity_of_each_view_is_recorded():
+    maps = StereoPair.from_images(foil([-30]), foil([30], seed=1), 5).detect_dislocations()
+    assert list(maps.metadata.Stereo.Detection.found_polarity) == ["dark", "bright"]
+
+
+@pytest.mark.slow
+def test_lines_of_both_polarities_warn_unless_it_is_stated(recwarn):
+    image = Micrograph(foil([-30, 30, -30, 30], side=128))
+    maps = image.detect_dislocations(polarity="bright")
+    assert maps.metadata.Stereo.Detection.polarity == "bright"
+    assert not any("polarity=" in str(warning.message) for warning in recwarn)
+    with pytest.warns(ImageQualityWarning, match='State polarity="dark" or "bright"'):
+        image.detect_dislocations()
