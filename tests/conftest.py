@@ -2,18 +2,17 @@
 
 import gc
 import os
-from copy import deepcopy
-from dataclasses import astuple, dataclass
-from functools import lru_cache
+from dataclasses import dataclass
 from pathlib import Path
+from unittest import mock
 
-import joblib
 import numpy as np
 import pytest
 
 from hyperspy_stereo import geometry as g
 from hyperspy_stereo import progress
 from hyperspy_stereo.lines import DislocationNetwork
+from tests.result_store import ResultStore, find_run_folder
 
 os.environ.setdefault("MPLBACKEND", "agg")
 
@@ -74,57 +73,26 @@ def pytest_xdist_make_scheduler(config, log):
 
 
 @pytest.fixture(scope="session", autouse=True)
-def patterns_indexed_once():
-    """Many tests begin with the same few scans, and the indexing of each takes seconds."""
-    from hyperspy_stereo.scan.indexing import solution
-    from hyperspy_stereo.signals.steps.crystal import indexing
+def result_store(tmp_path_factory):
+    """Run the costly kernels once for the same arguments, and tell their store of all patches."""
+    store = ResultStore(find_run_folder(tmp_path_factory) / "results")
+    set_attribute, undo = pytest.MonkeyPatch.setattr, pytest.MonkeyPatch.undo
 
-    index_pattern, solutions = indexing.index_pattern, {}
+    def note_and_set(patch, target, *args, **kwargs):
+        store.note_patch(patch, target)
+        set_attribute(patch, target, *args, **kwargs)
 
-    def index_once(pattern, reflectors, bands, hints):
-        contents = joblib.hash((astuple(pattern), bands))
-        key = contents, reflectors.crystal, reflectors.wavelength, hints, solution.MIN_SIGNIFICANCE
-        if key not in solutions:
-            solutions[key] = index_pattern(pattern, reflectors, bands, hints)
-        return solutions[key]
+    def forget_and_undo(patch):
+        store.patches.discard(patch)
+        undo(patch)
 
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(indexing, "index_pattern", index_once)
-        yield
+    with mock.patch.multiple(pytest.MonkeyPatch, setattr=note_and_set, undo=forget_and_undo):
+        yield store
 
 
-def remember_results(kernel):
-    """Return a pure function that runs only once for the same arguments."""
-    results = {}
-
-    def run_once(*arguments):
-        key = joblib.hash(arguments)
-        if key not in results:
-            results[key] = kernel(*arguments)
-        return deepcopy(results[key])
-
-    return run_once
-
-
-@pytest.fixture(scope="session", autouse=True)
-def descan_fitted_once():
-    """Many tests calibrate the same few scans, and most of that time goes to the descan."""
-    from hyperspy_stereo.scan import descan
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(descan, "fit_moving_disc", remember_results(descan.fit_moving_disc))
-        yield
-
-
-@pytest.fixture(scope="session", autouse=True)
-def demo_scan_drawn_once():
-    """Many tests load the demo's scan, and its noise takes a second to draw."""
-    from hyperspy_stereo.datasets import demo_scan
-
-    draw_once = lru_cache(maxsize=2)(demo_scan._draw_counts)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(demo_scan, "_draw_counts", lambda seed: draw_once(seed).copy())
-        yield
+@pytest.fixture(scope="module", autouse=True)
+def stored_functions(result_store):
+    result_store.wrap_imported_functions()
 
 
 @pytest.fixture(scope="session")

@@ -1,7 +1,6 @@
 """For tests of whole jobs: demos that run once for all tests, and the true Burgers vectors."""
 
 import io
-import os
 from contextlib import redirect_stdout
 
 import numpy as np
@@ -9,14 +8,12 @@ from filelock import FileLock
 from scipy.spatial import KDTree
 
 from hyperspy_stereo.demo import main
+from tests.result_store import find_run_folder
 
 
 def run_demo_once(example, tmp_path_factory):
     """Return the folder of a demo, which no test may change, and what the demo has printed."""
-    shared = tmp_path_factory.getbasetemp()
-    if "PYTEST_XDIST_WORKER" in os.environ:
-        shared = shared.parent
-    folder = shared / f"demo_of_{example}"
+    folder = find_run_folder(tmp_path_factory) / f"demo_of_{example}"
     log = folder.with_suffix(".txt")
     with FileLock(folder.with_suffix(".lock")):
         if not log.exists():
