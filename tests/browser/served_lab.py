@@ -159,7 +159,7 @@ def _is_on_screen(page) -> bool:
 def _environment(home: Path) -> dict[str, str]:
     places = {
         # The kernels import the checkout under test.
-        "PYTHONPATH": ROOT,
+        "PYTHONPATH": os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")])),
         "JUPYTER_CONFIG_DIR": home / "config",
         "JUPYTER_DATA_DIR": home / "data",
         "JUPYTER_RUNTIME_DIR": home / "runtime",
