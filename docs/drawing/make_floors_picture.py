@@ -13,7 +13,7 @@ COLOURS = [
 
 def main() -> None:
     project = tomllib.loads((DOCS.parent / "pyproject.toml").read_text(encoding="utf-8"))
-    floors = project["tool"]["importlinter"]["contracts"][0]["layers"][:-2]  # without single files
+    floors = project["tool"]["importlinter"]["contracts"][0]["layers"][:-3]  # without single files
     shapes = []
     for number, (floor, colour) in enumerate(zip(floors, COLOURS, strict=True)):
         rooms, top = floor.split("|"), number * (FLOOR_HEIGHT + GAP)

@@ -21,6 +21,7 @@ from hyperspy_stereo.joint_fit.matching import (
     precision_of,
 )
 from hyperspy_stereo.joint_fit.registration import Pose
+from hyperspy_stereo.solvers import invert_symmetric
 
 WIDENINGS = (2.5, 2.0, 1.5, 1.0, 1.0, 1.0)  # of the tolerance, round by round
 SHIFT_SIGMA = 5.0  # lateral tolerances about the shift that a network has got by itself
@@ -44,7 +45,7 @@ def adjust_poses(
         placed = [lines.moved(pose) for lines, pose in zip(views, poses, strict=True)]
         placed = [replace(lines, lateral=widening * lateral) for lines in placed]
         normal, gradient = _normal_equations(placed, centre, lateral)
-        covariance = np.linalg.inv(normal[6:, 6:] + np.diag(prior))
+        covariance = invert_symmetric(normal[6:, 6:] + np.diag(prior))
         steps = (covariance @ (gradient[6:] - prior * so_far.ravel())).reshape(-1, 6)
         so_far += steps
         for number, step in enumerate(steps, 1):
@@ -65,11 +66,11 @@ def _normal_equations(
         matches = match_lines(lines, others)
         own, partners = matches.is_matched, matches.partners[matches.is_matched]
         along_beam = lines.depth_sigma[own, None] * lines.beams[own]
-        covariance = np.linalg.inv(precision_of(others, partners))
+        covariance = invert_symmetric(precision_of(others, partners))
         covariance += along_beam[:, :, None] * along_beam[:, None]
         # Each pair of copies comes twice.
         weights = lines.steps[own] / (2 * MATCH_CORRELATION) / (1 + matches.chi2[own] / MATCH_CHI2)
-        precision = weights[:, None, None] * np.linalg.inv(covariance)
+        precision = weights[:, None, None] * invert_symmetric(covariance)
 
         arms = (lines.points[own] - centre) / lines.lateral
         by_rotation = np.cross(np.eye(3), arms[:, None]).swapaxes(1, 2)

@@ -17,6 +17,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.joint_fit.registration import Pose
+from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric
 
 # Lengths are in lateral tolerances (`registration.Curves`), which are about 5 nm.
 LATERAL_SIGMA = 0.4  # of a line in its image
@@ -149,7 +150,7 @@ def near_points(lines: Copies, others: Copies) -> tuple[np.ndarray, np.ndarray]:
     theirs += _outer(others.steps[:, None] / 2 * others.tangents)
     covariance = MATCH_LATERAL_SIGMA**2 * np.eye(3) + own[:, None] + theirs[near]
     offsets = (others.points[near] - lines.points[:, None]) / lines.lateral
-    chi2 = (offsets * np.linalg.solve(covariance, offsets[..., None])[..., 0]).sum(axis=-1)
+    chi2 = (offsets * solve_symmetric(covariance, offsets[..., None])[..., 0]).sum(axis=-1)
 
     # Slopes in depth are as unsure as depths, so that they count as little.
     own_direction, their_direction = _unit(lines.tangents @ squeeze), others.tangents @ squeeze
@@ -187,7 +188,7 @@ def precision_of(lines: Copies, chosen: np.ndarray) -> np.ndarray:
     """Return the inverse covariance (n, 3, 3) of the offset from another line to some points."""
     covariance = _outer(lines.depth_sigma[chosen, None] * lines.beams[chosen])
     covariance += _outer(DEPTH_CORRELATION * lines.tangents[chosen])  # it may slide along the line
-    return np.linalg.inv(covariance + 2 * LATERAL_SIGMA**2 * np.eye(3))
+    return invert_symmetric(covariance + 2 * LATERAL_SIGMA**2 * np.eye(3))
 
 
 def _smooth_move(

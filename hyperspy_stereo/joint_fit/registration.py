@@ -13,6 +13,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.solvers import solve_symmetric
 from hyperspy_stereo.threads import in_threads
 
 # How far the images of one line under two reflections are apart: each lies beside the core.
@@ -245,7 +246,7 @@ def _refined(fixed: Curves, moving: Curves, pose: Pose, sigma: float) -> Pose:
         so_far = np.append(Rotation.from_matrix(pose.rotation @ nominal.T).as_rotvec(), np.zeros(3))
         damping = np.diag([0.0] * 3 + list(0.05 / fixed.scale**2))
         normal = weighted.T @ jacobian.reshape(-1, 6) + prior + damping
-        step = np.linalg.solve(normal, weighted.T @ residual.ravel() - prior @ so_far)
+        step = solve_symmetric(normal, weighted.T @ residual.ravel() - prior @ so_far)
         turn = Rotation.from_rotvec(step[:3]).as_matrix()
         pose = Pose(turn @ pose.rotation, turn @ (pose.shift - centre) + centre + step[3:])
     return pose

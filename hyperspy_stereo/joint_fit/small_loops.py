@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.joint_fit.matching import MATCH_CHI2, MATCH_DEPTH_FACTOR, Copies
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
+from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric
 
 LATERAL_SIGMA_NM = 2.5  # of the centre of a loop in the image of one scan
 
@@ -37,7 +38,7 @@ def _add_to_groups(loops: Sequence[Copies], groups: list[list[Copies]]) -> None:
     is_free = np.ones(len(groups), bool)
     for loop in loops:
         offsets = centres - _centre(loop)
-        precisions = np.linalg.inv(covariances + _covariance(loop))
+        precisions = invert_symmetric(covariances + _covariance(loop))
         chi2 = np.where(is_free, np.einsum("ni,nij,nj->n", offsets, precisions, offsets), np.inf)
         if chi2.min(initial=np.inf) < MATCH_CHI2:
             groups[chi2.argmin()].append(loop)
@@ -47,9 +48,9 @@ def _add_to_groups(loops: Sequence[Copies], groups: list[list[Copies]]) -> None:
 
 
 def _triangulate(copies: Sequence[Copies]) -> Copies:
-    precisions = np.linalg.inv([_covariance(copy) for copy in copies])
+    precisions = invert_symmetric([_covariance(copy) for copy in copies])
     pull = np.einsum("nij,nj->i", precisions, [_centre(copy) for copy in copies])
-    centre = np.linalg.solve(precisions.sum(axis=0), pull)
+    centre = solve_symmetric(precisions.sum(axis=0), pull)
     best = max(copies, key=lambda copy: copy.confidence.mean())
     return replace(best, points=best.points + centre - _centre(best))
 

@@ -15,6 +15,7 @@ from hyperspy_stereo.multiview.cameras import joint_precision, unshifted_cameras
 from hyperspy_stereo.multiview.polylines import Polylines, resample
 from hyperspy_stereo.multiview.sightings import TOLERANCE_PX, Sightings, sight_lines
 from hyperspy_stereo.multiview.views.line_view import LineView
+from hyperspy_stereo.solvers import skip_if_solver_fails, solve_symmetric
 
 CREST_SIGMA_PX = 0.7
 SIDE_SIGMA_PX = 1.5  # by which all views of one reflection show a line beside its core
@@ -70,8 +71,9 @@ def adjust_lines(
     for _ in range(n_steps):
         stacked = Polylines(lines)
         equations = Equations(stacked, sight_lines(stacked, views, cameras), cameras, groups)
-        moves = solveh_banded(*_normal_equations(stacked, equations), lower=True)
-        lines = stacked.split(stacked.points + moves.reshape(-1, 3))
+        with skip_if_solver_fails("adjust the lines"):
+            moves = solveh_banded(*_normal_equations(stacked, equations), lower=True)
+            lines = stacked.split(stacked.points + moves.reshape(-1, 3))
     return [resample(line) for line in lines]
 
 
@@ -108,15 +110,16 @@ def adjust_cameras(
         by_cameras = by_cameras.reshape(n_points * n_views, -1)
 
         bands, pull = _normal_equations(stacked, equations)
-        solved = solveh_banded(bands, np.column_stack([pull, coupling]), lower=True)
-        moves, following = solved[:, 0], solved[:, 1:]
-        reduced = by_cameras.T @ by_cameras - coupling.T @ following
-        reduced += prior + DAMPING * np.eye(len(prior))
-        camera_pull = by_cameras.T @ equations.residuals.T.ravel() - coupling.T @ moves
-        camera_pull -= prior @ (cameras - unshifted_cameras(rotations)).ravel()
-        change = np.linalg.solve(reduced, camera_pull)
-        cameras = cameras + change.reshape(cameras.shape)
-        sample = stacked.split(stacked.points + (moves - following @ change).reshape(-1, 3))
+        with skip_if_solver_fails("adjust the cameras"):
+            solved = solveh_banded(bands, np.column_stack([pull, coupling]), lower=True)
+            moves, following = solved[:, 0], solved[:, 1:]
+            reduced = by_cameras.T @ by_cameras - coupling.T @ following
+            reduced += prior + DAMPING * np.eye(len(prior))
+            camera_pull = by_cameras.T @ equations.residuals.T.ravel() - coupling.T @ moves
+            camera_pull -= prior @ (cameras - unshifted_cameras(rotations)).ravel()
+            change = solve_symmetric(reduced, camera_pull)
+            cameras = cameras + change.reshape(cameras.shape)
+            sample = stacked.split(stacked.points + (moves - following @ change).reshape(-1, 3))
     to_present = _fit_frame(cameras, rotations, prior)
     to_new = np.linalg.inv(to_present)
     return [line @ to_new.T for line in lines], cameras @ block_diag(to_present, 1)
@@ -130,7 +133,7 @@ def _fit_frame(cameras: np.ndarray, rotations: np.ndarray, prior: np.ndarray) ->
     design = np.kron(cameras[:, :, :3].reshape(-1, 3), np.eye(4, 3))
     residuals = (unshifted_cameras(rotations) - cameras).ravel()
     precision = design.T @ prior @ design + CORRELATED_POINTS * np.eye(9) / FRAME_SIGMA**2
-    return np.eye(3) + np.linalg.solve(precision, design.T @ prior @ residuals).reshape(3, 3)
+    return np.eye(3) + solve_symmetric(precision, design.T @ prior @ residuals).reshape(3, 3)
 
 
 def differentiate_by_camera(points: np.ndarray, normals: np.ndarray) -> np.ndarray:

@@ -14,6 +14,7 @@ from hyperspy_stereo.refinement.model import TILES_PER_CALL, Model, Slices
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
+from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric, whitening_matrix
 from hyperspy_stereo.threads import in_threads
 
 RAYS_PER_PART = TILES_PER_CALL * TILE // 2
@@ -41,7 +42,7 @@ class Background:
             self.hats.append(
                 np.maximum(1 - abs(position - np.arange(n_knots)), 0, dtype=np.float32)
             )
-        self.inverse_grams = [np.linalg.inv(hats.T @ hats) for hats in self.hats]
+        self.inverse_grams = [invert_symmetric(hats.T @ hats) for hats in self.hats]
 
     def removed(self, images: np.ndarray) -> np.ndarray:
         """Return images (N, R) of the whole scan without their background."""
@@ -179,7 +180,7 @@ class Fit:
             residual = data - self.gain * simulated @ self.mixing
             weighted = (self.weights * residual).astype(float)
             covariance = weighted.T @ weighted / n_fitted + MIN_SIGNAL * np.diag(views.noise**2)
-            self.whitening = np.linalg.inv(np.linalg.cholesky(covariance)).T.astype(np.float32)
+            self.whitening = whitening_matrix(covariance).astype(np.float32)
             power = np.square(residual @ self.whitening).mean(axis=1).reshape(views.shape)
             power = ndimage.gaussian_filter(power, EXCESS_SIGMA_PX, output=float).reshape(-1, 1)
             variance = 1 + measurement.excess_factor * np.maximum(power - 1, 0)
@@ -197,7 +198,7 @@ class Fit:
         whitened, identity = self.whitened(simulated), np.eye(simulated.shape[1], dtype=np.float32)
         residual = self.weights * (self.measurement.data - simulated)
         normal = whitened.T @ whitened + MIXING_RIDGE * identity
-        return identity + self.whitening @ np.linalg.solve(normal, whitened.T @ residual)
+        return identity + self.whitening @ solve_symmetric(normal, whitened.T @ residual)
 
     @cached_property
     def explained(self) -> float:

@@ -21,6 +21,7 @@ from hyperspy_stereo.refinement.refuting import is_refuted
 from hyperspy_stereo.refinement.search import Search
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.solvers import skip_if_solver_fails
 from hyperspy_stereo.threads import one_blas_thread
 
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
@@ -88,7 +89,8 @@ def refine_lines(
     points, sigmas = [line.points for line in fitted], [line.sigma for line in fitted]
     search = Search(views, points, sigmas, joins, cores, vectors, thickness)
     for stage in counted(search.stages if fitted else [], "Refining", show=False):
-        stage()
+        with skip_if_solver_fails(stage.__name__):
+            stage()
 
     state = search.state
     min_explained = POOR_MATCH if cores.cores.is_mirrored else MIN_EXPLAINED

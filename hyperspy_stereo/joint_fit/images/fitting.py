@@ -26,6 +26,7 @@ from hyperspy_stereo.multiview.polylines import resample
 from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
 from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.progress import counted
+from hyperspy_stereo.solvers import skip_if_solver_fails
 from hyperspy_stereo.threads import one_blas_thread
 
 # A face that no texture shows begins far beyond the lines, or its fringes would draw them to wrong
@@ -110,7 +111,8 @@ def fit_images(
     rivals = [list(filter(None, foils)) for foils in area.orientations.open_rivals]
     search = ImageSearch(start, [course.points for course in courses], has_face, rivals, thickness)
     for stage in counted(search.stages, "Fitting", show=False):
-        stage()
+        with skip_if_solver_fails(stage.__name__):
+            stage()
     state = search.state
     explained = mean_explained(state) if state.arms else 0.0
     if explained < MIN_EXPLAINED:

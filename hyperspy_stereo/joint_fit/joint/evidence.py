@@ -13,6 +13,7 @@ from hyperspy_stereo.joint_fit.joint.state import JointState
 from hyperspy_stereo.joint_fit.joint.windows import ScanWindow, choose_split
 from hyperspy_stereo.joint_fit.matching import best_states
 from hyperspy_stereo.refinement.calibration import VECTOR_MODEL_ERROR
+from hyperspy_stereo.solvers import solve_symmetric
 
 WINDOW_NM = 19.0  # the edge components of a vector show beside a line
 MIN_AMPLITUDE = 0.4  # a line that is a little misplaced shows less than its simulated contrast
@@ -134,7 +135,7 @@ def _adapt(
         stiffness += matrix
         force += own_force
     prior = smooth_move_precision(n_points, ADAPTATION_NM, ADAPTATION_STEP_NM)
-    moves = np.linalg.solve(stiffness + prior, force).reshape(2, -1)
+    moves = solve_symmetric(stiffness + prior, force).reshape(2, -1)
     adapted = [
         contrast + np.einsum("an,anr->nr", moves @ each.pooling.T, response)
         for each, contrast, response in zip(windows, contrasts, responses, strict=True)

@@ -17,6 +17,7 @@ from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
+from hyperspy_stereo.solvers import invert_symmetric
 
 # Finer than for one scan: lines far from the exit face, which are faint, need it.
 DIRECTION_STEP_RAD = 1.2e-3
@@ -95,7 +96,7 @@ class PlacedScan:
         beam = self.indexed_rotation[:, 2]
         of_rotation = SCAN_ROTATION_SIGMA_DEG * (beam - (0, 0, 1))
         modes = np.radians([*self.tilt_sigma * np.eye(3), TWIST_SIGMA_DEG * beam, of_rotation])
-        return departure, np.linalg.inv(modes.T @ modes)
+        return departure, invert_symmetric(modes.T @ modes)
 
     def with_faces(self, faces: Faces) -> PlacedScan:
         """Return the scan with the common faces in its model."""

@@ -16,6 +16,7 @@ from hyperspy_stereo.joint_fit.joint.state import JointState
 from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
 from hyperspy_stereo.joint_fit.matching import Copies
 from hyperspy_stereo.joint_fit.merging import merge_lines
+from hyperspy_stereo.solvers import skip_if_solver_fails
 
 INSIDE_NM = 4.0  # from a measured face, to which traced points beyond it are moved
 TRACED_SIGMA_NM = 5.0  # of a traced point beyond a face, and of each term of that face's plane
@@ -82,5 +83,8 @@ def _enclose(faces: Faces, is_free: np.ndarray, arms: Sequence[Arm]) -> Faces:
     def residuals(planes: np.ndarray) -> np.ndarray:
         return np.append(planes, np.minimum(moved(planes).clearance(points), 0))
 
-    wider = moved(least_squares(residuals, np.zeros(6), loss="soft_l1", f_scale=TRACED_SIGMA_NM).x)
+    planes = np.zeros(6)
+    with skip_if_solver_fails("enclose the lines"):
+        planes = least_squares(residuals, planes, loss="soft_l1", f_scale=TRACED_SIGMA_NM).x
+    wider = moved(planes)
     return replace(wider, expected=wider.terms)

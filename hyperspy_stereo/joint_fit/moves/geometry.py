@@ -20,6 +20,7 @@ from hyperspy_stereo.joint_fit.joint.windows import ScanWindow
 from hyperspy_stereo.joint_fit.registration import Pose
 from hyperspy_stereo.refinement.moves.foil_fit import LinearisedFoil, step_foil
 from hyperspy_stereo.refinement.objective import imaging_prior
+from hyperspy_stereo.solvers import SolverError, skip_if_solver_fails, solve_symmetric
 from hyperspy_stereo.threads import in_threads
 
 # Usual sizes of one step, which damp it; contrast is linear in no larger move.
@@ -34,21 +35,25 @@ N_POSE = 6
 
 def fit_geometry(state: JointState, with_imaging: bool = False) -> JointState:
     """Take one step if it lowers the objective; `with_imaging`, also for bending and settings."""
-    if not state.arms:
-        return state
-    problem = _LinearProblem(state, with_imaging)
-    return _take_step(state, problem, problem.solve())
+    if state.arms:
+        with skip_if_solver_fails("fit the geometry"):
+            problem = _LinearProblem(state, with_imaging)
+            return _take_step(state, problem, problem.solve())
+    return state
 
 
 def fit_courses(state: JointState) -> JointState:
     """Take such a step for the lines alone."""
-    if not state.arms:
-        return state
-    problem = _LinearProblem(state, with_imaging=False)
-    return _take_step(state, problem, problem.solve(only_lines=True))
+    if state.arms:
+        with skip_if_solver_fails("fit the courses"):
+            problem = _LinearProblem(state, with_imaging=False)
+            return _take_step(state, problem, problem.solve(only_lines=True))
+    return state
 
 
 def _take_step(state: JointState, problem: _LinearProblem, step: np.ndarray) -> JointState:
+    if not np.isfinite(step).all():
+        raise SolverError("a step of Gauss and Newton is not finite")
     for factor in STEP_FACTORS:
         proposal = problem.apply(factor * step)
         if proposal.objective < state.objective:
@@ -219,14 +224,17 @@ def _solve_bordered(
 ) -> np.ndarray:
     """Solve by Schur's complement: ordering the dense rows after the first `n` takes n² steps."""
     options = {"SymmetricMode": True, "DiagPivotThresh": 0.0}  # it is positive definite
-    factors = splu(matrix[:n, :n], "MMD_AT_PLUS_A", options=options)
+    try:
+        factors = splu(matrix[:n, :n], "MMD_AT_PLUS_A", options=options)
+    except RuntimeError:  # rounding has made a pivot 0, which exchanging rows avoids
+        factors = splu(matrix[:n, :n])
     of_lines = factors.solve(force[:n])
     if only_lines:
         return np.pad(of_lines, (0, len(force) - n))
     border = matrix[:n, n:].toarray()
     following = factors.solve(border)
     reduced = matrix[n:, n:].toarray() - border.T @ following
-    shared = np.linalg.solve(reduced, force[n:] - border.T @ of_lines)
+    shared = solve_symmetric(reduced, force[n:] - border.T @ of_lines)
     return np.concatenate([of_lines - following @ shared, shared])
 
 

@@ -22,6 +22,7 @@ from hyperspy_stereo.joint_fit.result.image_calibration import ImageCalibration
 from hyperspy_stereo.joint_fit.topology.pieces import arm_log_odds
 from hyperspy_stereo.joint_fit.topology.touching import Contact
 from hyperspy_stereo.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.solvers import invert_symmetric
 
 STRETCH_POINTS = 5  # over which a part of a line may disagree with its vector
 CROWDED_NM = 10.0  # from another line, within which the two share their contrast
@@ -167,7 +168,7 @@ def sigma_terms(arm: Arm, evidence: Evidence, certainty: float) -> np.ndarray:
 def _posterior_sigma(arm: Arm, evidence: Evidence) -> np.ndarray:
     """Return the standard deviations (m,) in nm with which the contrast holds an arm's depths."""
     prior = smooth_move_precision(len(arm.points), TRACED_SIGMA_NM, TRACED_STEP_NM)
-    covariance = np.linalg.inv(evidence.stiffness + prior)
+    covariance = invert_symmetric(evidence.stiffness + prior)
     downwards = np.hstack([np.diag(normals[:, 2]) for normals in evidence.normals])
     dip_cosine = np.hypot(*arm.tangents[:, :2].T).clip(MIN_DIP_COSINE)
     return np.sqrt(np.sum(downwards @ covariance * downwards, axis=1)) / dip_cosine**2

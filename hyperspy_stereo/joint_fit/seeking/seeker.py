@@ -23,6 +23,7 @@ from hyperspy_stereo.joint_fit.seeking.redrawing import DoubtedArm
 from hyperspy_stereo.joint_fit.seeking.seeds import OpenPlace, Spot, find_open_places, find_spots
 from hyperspy_stereo.joint_fit.seeking.templates import TemplateLibrary, Templates
 from hyperspy_stereo.joint_fit.seeking.trials import CLOSING_BONUS, Seed, Trial, select_new
+from hyperspy_stereo.solvers import solve_symmetric
 from hyperspy_stereo.threads import in_threads
 
 LINE_PER_SPOT_NM = 200.0  # length of the present lines for each spot that a round tries
@@ -176,7 +177,7 @@ def _polish(state: JointState, trial: Trial) -> Contender:
             of_scan = each.normal_equations(each.responses(arm, contrast), contrast)
             matrix += of_scan[0]
             force += of_scan[1]
-        moves = POLISHING_FACTOR * (to_points @ np.linalg.solve(matrix, force)).reshape(-1, 3)
+        moves = POLISHING_FACTOR * (to_points @ solve_symmetric(matrix, force)).reshape(-1, 3)
         arm = replace(arm, points=arm.points + limit_moves(moves))
         contrasts = [each.contrasts([arm])[0] for each in windows]
     return Contender.of(state, arm, windows, contrasts)

@@ -16,6 +16,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.joint_fit.joint.arms import heading_of
 from hyperspy_stereo.joint_fit.joint.vector_set import NO_VECTOR, VectorSet
 from hyperspy_stereo.joint_fit.topology.pieces import MAX_CHI2, SLIDE_SIGMA_NM, Piece, end_precision
+from hyperspy_stereo.solvers import solve_symmetric
 
 LINK_COST = 1.0  # of two pieces that were not one line before
 KINK_COST, KINK_RAD = 1.2, 0.45  # the cost of a kink grows with the logarithm of its angle
@@ -108,7 +109,7 @@ class Ends:
     def _locate_nodes(self, groups: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         precisions, tips = self._precisions[groups], self.tips[groups]
         pull = np.einsum("geij,gej->gi", precisions, tips)
-        points = np.linalg.solve(precisions.sum(axis=1), pull[..., None])[..., 0]
+        points = solve_symmetric(precisions.sum(axis=1), pull[..., None])[..., 0]
         offsets = tips - points[:, None]
         return points, np.einsum("gei,geij,gej->g", offsets, precisions, offsets)
 

@@ -7,16 +7,17 @@ both ends of a piece give it the same vector. A piece whose ends are in none is 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 import numpy as np
 from scipy import sparse
 from scipy.optimize import Bounds, LinearConstraint, milp
 
 from hyperspy_stereo.joint_fit.topology.meetings import Meeting
+from hyperspy_stereo.solvers import SolverError
 
 TOLERANCE = 1e-6
 MAX_NODES = 2000  # of the branching; a limit of time would make results depend on the load
+COARSE_DECIMALS = 2  # of the costs, which are log odds, in the last attempt
 
 
 def choose_meetings(meetings: Sequence[Meeting], log_odds: np.ndarray) -> list[Meeting]:
@@ -37,18 +38,36 @@ def choose_meetings(meetings: Sequence[Meeting], log_odds: np.ndarray) -> list[M
         LinearConstraint(sparse.csc_matrix((sides, (pieces, columns))), 0, 1),
     ]
     # The linear relaxation is whole but for a few knots. Branching only there is much faster.
-    relaxed = milp(costs, constraints=constraints, bounds=Bounds(0, 1))
-    if relaxed.x is None:  # choosing no meeting is always feasible
-        raise RuntimeError(f"The lines could not be linked, as HiGHS failed: {relaxed.message}")
-    chosen = relaxed.x
+    chosen = _minimise(costs, constraints, Bounds(0, 1), is_integer=False)
     is_fraction = np.abs(chosen - chosen.round()) > TOLERANCE
     if is_fraction.any():
         is_undecided = np.isin(pieces, pieces[is_fraction[columns]])
         is_allowed = (chosen > TOLERANCE) | ((np.bincount(columns, is_undecided) > 0) & (sizes < 3))
-        solve = partial(
-            milp, costs, constraints=constraints, integrality=1, bounds=Bounds(0, is_allowed)
-        )
-        chosen = solve(options={"node_limit": MAX_NODES}).x
-        if chosen is None:  # the limit came before any solution: the first one is taken
-            chosen = solve(options={"mip_rel_gap": np.inf}).x
+        chosen = _minimise(costs, constraints, Bounds(0, is_allowed), is_integer=True)
     return [meetings[number] for number in np.flatnonzero(chosen > 0.5).tolist()]
+
+
+def _minimise(
+    costs: np.ndarray, constraints: list[LinearConstraint], bounds: Bounds, is_integer: bool
+) -> np.ndarray:
+    """Return the unknowns by the first way in which HiGHS finds any.
+
+    Choosing no meeting is always feasible, so a failure is one of rounding, or of the node limit.
+    """
+    limit = {"node_limit": MAX_NODES} if is_integer else {}
+    attempts = [
+        (costs, limit),
+        (costs, limit | {"presolve": False}),
+        (costs.round(COARSE_DECIMALS), {"mip_rel_gap": np.inf}),  # takes the first solution
+    ]
+    for values, options in attempts:
+        result = milp(
+            values,
+            constraints=constraints,
+            integrality=int(is_integer),
+            bounds=bounds,
+            options=dict(options),
+        )
+        if result.x is not None:
+            return result.x
+    raise SolverError(f"HiGHS could not link the lines: {result.message}")

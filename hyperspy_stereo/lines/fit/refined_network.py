@@ -18,6 +18,8 @@ from hyperspy_stereo.lines.fit.strips import flat_views
 from hyperspy_stereo.lines.fit.view_errors import find_view_errors
 from hyperspy_stereo.lines.matching.binning import binned_positions, binning_factor, full_positions
 from hyperspy_stereo.scan.rectified import inside_scan
+from hyperspy_stereo.solvers import skip_if_solver_fails
+from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -111,11 +113,15 @@ def refine_network(
         show_progressbar=show_progressbar,
         only=only,
     )
-    refined = fit()
-    if len(theta) > 2 and only is None:  # two views cannot separate their errors from depth
-        errors = find_azimuth(refined, flat, theta, find_view_errors(refined, flat, theta))
-        clear = errors.applied or errors.azimuth_applied
-        refined = fit(view_errors=errors) if clear else replace(refined, view_errors=errors)
+    log, refined = WarningLog(), None
+    with skip_if_solver_fails("fit the depths to the views"):
+        refined = fit()
+        if len(theta) > 2 and only is None:  # two views cannot separate their errors from depth
+            errors = find_azimuth(refined, flat, theta, find_view_errors(refined, flat, theta))
+            clear = errors.applied or errors.azimuth_applied
+            refined = fit(view_errors=errors) if clear else replace(refined, view_errors=errors)
+    if refined is None:
+        return log.added_to(network.replaced(), "refine")
     found = np.concatenate([*refined.lines, np.zeros((0, 3))])
     found = np.column_stack([full_positions(found[:, :2], size), found[:, 2] * size])
     sigma = np.concatenate([*refined.sigma, np.zeros(0)]) * size
@@ -131,7 +137,7 @@ def refine_network(
         shape=shape,
         view_errors=None if refined.view_errors is None else refined.view_errors.enlarged(size),
     )
-    return fitted
+    return log.added_to(fitted, "refine")
 
 
 def _binning(view: np.ndarray, xy: np.ndarray) -> int:

@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.refinement.moves.sideways import PROBE_NM
 from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS, State
 from hyperspy_stereo.refinement.prior import sideways_precision
+from hyperspy_stereo.solvers import invert_symmetric
 
 WINDOW_NM = 24.0  # the edge components of a vector show beside a line
 SPLIT_WIDTHS_NM = (0.0, 4.0, 8.0)  # finer steps are not resolved; wider partials are traced apart
@@ -50,7 +51,7 @@ def compare_vectors(state: State, number: int, widths: Sequence[float]) -> list[
     products = np.einsum("anr,bnr->abn", responses, responses) @ pooling
     stiffness = np.block([[np.diag(values) for values in row] for row in products])
     precision = np.kron(np.eye(2), sideways_precision(len(track.depths)))
-    compliance = np.linalg.inv(stiffness + CORRELATED_POSITIONS * precision)
+    compliance = invert_symmetric(stiffness + CORRELATED_POSITIONS * precision)
 
     def node_misfits(contrast: np.ndarray) -> np.ndarray:
         forces = np.einsum("anr,nr->an", responses, window.residual - contrast) @ pooling

@@ -7,6 +7,7 @@ import numpy as np
 from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS, State
 from hyperspy_stereo.refinement.prior import sideways_precision
 from hyperspy_stereo.refinement.tracks import Track
+from hyperspy_stereo.solvers import solve_symmetric
 
 PROBE_NM = 0.7  # of finite differences
 MAX_STEP_NM = 2.0  # contrast is linear in no larger move
@@ -23,7 +24,7 @@ def moved_sideways(state: State, number: int) -> Track:
     stiffness = np.square(response).sum(axis=1) @ pooling / CORRELATED_POSITIONS
     force = np.sum(response * (window.residual - window.present), axis=1) @ pooling
     precision = sideways_precision(len(force))
-    step = np.linalg.solve(
+    step = solve_symmetric(
         np.diag(stiffness) + precision, force / CORRELATED_POSITIONS - precision @ track.sideways
     )
     return track.moved(sideways=step.clip(-MAX_STEP_NM, MAX_STEP_NM))

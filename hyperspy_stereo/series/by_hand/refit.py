@@ -53,6 +53,7 @@ from hyperspy_stereo.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
+from hyperspy_stereo.solvers import skip_if_solver_fails
 from hyperspy_stereo.threads import one_blas_thread
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
@@ -116,7 +117,8 @@ def refit_network(
     is_by_hand = choices_of(series) == Choice.HAND
     is_fixed = is_by_hand[[each.points[0] for each in fitted]]
     for n_steps in counted(STEPS_PER_ROUND, "Fitting", show=False):
-        search.state = choose_vectors(search.state, search.weigh_arms(), is_fixed)
+        with skip_if_solver_fails("choose the vectors"):
+            search.state = choose_vectors(search.state, search.weigh_arms(), is_fixed)
         for _ in range(n_steps):
             search.state = fit_courses(search.state)
 

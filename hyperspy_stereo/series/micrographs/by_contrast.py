@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import numpy as np
@@ -11,7 +12,7 @@ import numpy as np
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.joint_fit.images.area import Area
-from hyperspy_stereo.joint_fit.images.fitting import ImageFit, mean_explained
+from hyperspy_stereo.joint_fit.images.fitting import ImageFit, UnexplainedError, mean_explained
 from hyperspy_stereo.joint_fit.images.quality import measure_confirmation, measure_coverage
 from hyperspy_stereo.joint_fit.joint.placed_scan import PlacedScan
 from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
@@ -31,6 +32,7 @@ from hyperspy_stereo.series.micrographs.record import (
     select_images,
 )
 from hyperspy_stereo.series.reading.conditions import MIN_CONVERGENCE_MRAD
+from hyperspy_stereo.solvers import is_solver_failure
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 STAGES = ("Registering the faces", "Fitting the contrast")
@@ -75,6 +77,17 @@ def find_obstacle(
     if not orientations.has_g[0]:
         return "the first image, which gives the frame, has no g"
     return ""
+
+
+@contextmanager
+def unexplained_if_solver_fails() -> Iterator[None]:
+    """Turn a solver's failure in a block into the `UnexplainedError` that keeps the geometry."""
+    try:
+        yield
+    except Exception as error:
+        if not is_solver_failure(error):
+            raise
+        raise UnexplainedError(f"a solver failed ({error})") from error
 
 
 def warn_of_kept_geometry(reason: str) -> None:

@@ -221,19 +221,19 @@ class _Job:
         geometry = self.attempt.outcome if isinstance(self.attempt.outcome, Geometry) else None
         registration = None
         try:
-            self.begin(by_contrast.STAGES[0])
-            registration, detections = self._register(geometry)
-            if registration is None:
-                raise fitting.UnexplainedError("too few images with a known g are placed")
-            self.begin(by_contrast.STAGES[1])
-            fit = fitting.fit_images(registration, detections, self.device, self.thickness)
+            with by_contrast.unexplained_if_solver_fails():
+                self.begin(by_contrast.STAGES[0])
+                registration, detections = self._register(geometry)
+                if registration is None:
+                    raise fitting.UnexplainedError("too few images with a known g are placed")
+                self.begin(by_contrast.STAGES[1])
+                fit = fitting.fit_images(registration, detections, self.device, self.thickness)
+                self._warn_of_unfitted(fit.area)
+                return by_contrast.finish_fit(fit, self.record)
         except RegionError as error:
             reason = f"{error.args[0]} shows too little of the roi"
         except fitting.UnexplainedError as error:
             reason = str(error)
-        else:
-            self._warn_of_unfitted(fit.area)
-            return by_contrast.finish_fit(fit, self.record)
 
         if registration is not None and registration.has_face.any() and self._is_small_field:
             self._warn_of_unfitted(registration.area)

@@ -64,14 +64,15 @@ def refine_region(
 
     with stages(by_contrast.STAGES, "Refined", checks.wanted(show_progressbar)) as bar:
         detections = detect_area(by_lines.area, device)
-        registration = register_images(by_lines, None, detections, thickness) or by_lines
-        bar.begin(by_contrast.STAGES[1])
         try:
-            fit = fitting.fit_images(registration, detections, device, thickness)
+            with by_contrast.unexplained_if_solver_fails():
+                registration = register_images(by_lines, None, detections, thickness) or by_lines
+                bar.begin(by_contrast.STAGES[1])
+                fit = fitting.fit_images(registration, detections, device, thickness)
+                refined = by_contrast.finish_fit(fit, record, _measure_depth(fit, network, posed))
         except fitting.UnexplainedError as error:
             by_contrast.warn_of_kept_geometry(str(error))
             return log.added_to(_keep_lines_in(network, roi), "refine")
-        refined = by_contrast.finish_fit(fit, record, _measure_depth(fit, network, posed))
 
     assert refined.series is not None
     by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))

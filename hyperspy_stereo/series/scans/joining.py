@@ -41,6 +41,7 @@ from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.result import POOR_MATCH
 from hyperspy_stereo.series.scans.scan_start import ScanStart, refine_start
+from hyperspy_stereo.solvers import skip_if_solver_fails
 from hyperspy_stereo.threads import in_threads, one_blas_thread
 
 if TYPE_CHECKING:
@@ -106,22 +107,25 @@ def fit_jointly(
         )
         scans.append(scan)
     lateral = common_lateral(reflections)
-    by_texture = fit_face_texture(
-        scans, mean_faces(scans), [each.start.face_images for each in members]
-    )
+    by_texture = TextureFit(scans, mean_faces(scans), NO_FACE)
+    with skip_if_solver_fails("find the faces by their texture"):
+        face_images = [member.start.face_images for member in members]
+        by_texture = fit_face_texture(scans, by_texture.faces, face_images)
     copies = [
         reflection.copies(lateral).moved(after.pose.after(before.pose.inverse).after(to_fit))
         for reflection, before, after in zip(reflections, scans, by_texture.scans, strict=True)
     ]
     if not by_texture.has_face[EXIT]:
-        by_texture, copies = _refine_alone(members, by_texture, lateral)
+        with skip_if_solver_fails("refine each scan alone"):
+            by_texture, copies = _refine_alone(members, by_texture, lateral)
     copies, loops = set_loops_aside(copies, first.start.model.views.step)
     state = start_state(*by_texture, VectorSet(first.foil), copies)
     search = JointSearch(state, by_texture.has_face, thickness)
     steps = search.stages if copies else []
     durations = [STEP_DURATIONS.get(step.__name__, 1.0) for step in steps]
     for stage in counted(steps, "Fitting", False, durations):
-        stage()
+        with skip_if_solver_fails(stage.__name__):
+            stage()
     return JointFit(search.state, search.weigh_arms(), loops, by_texture.has_face)
 
 

@@ -1,9 +1,12 @@
 """What a joint fit changes in a network, and where it gives way to the match."""
 
 import numpy as np
+import pytest
 
 from hyperspy_stereo.lines import DislocationNetwork
+from hyperspy_stereo.lines.fit import refined_network
 from hyperspy_stereo.lines.fit.refined_network import steadied
+from hyperspy_stereo.warning_classes import warnings_of
 
 
 def test_a_fit_that_knows_less_than_the_match_gives_way():
@@ -35,3 +38,18 @@ def test_a_fit_that_knows_less_than_the_match_gives_way():
 def test_a_fit_counts_half_at_the_limit_of_doubt():
     points = steadied(np.zeros((3, 3)), np.ones((3, 3)), np.array([0.0, 1.0, 100.0]))
     np.testing.assert_allclose(points[:, 2], [1.0, 0.5, 0.0], atol=1e-6)
+
+
+def test_the_match_stays_if_the_solver_of_the_fit_fails(monkeypatch):
+    def fail(*_, **__):
+        raise np.linalg.LinAlgError("not positive definite")
+
+    monkeypatch.setattr(refined_network, "refine_lines", fail)
+    line = np.column_stack([np.full(20, 16.0), np.arange(5.0, 25.0), np.zeros(20)])
+    about = {"incidence": [(50, 0), (-50, 0)], "image_shape": (32, 32)}
+    matched = DislocationNetwork(line, np.zeros(20, int), np.ones(20), **about)
+    views = np.random.default_rng(0).normal(100, 3, (2, 32, 32))
+    with pytest.warns(UserWarning, match="solver failed"):
+        result = matched.refine(views, about["incidence"])
+    np.testing.assert_array_equal(result.points, matched.points)
+    assert "solver failed" in warnings_of(result)[0]
