@@ -33,6 +33,7 @@ from hyperspy_stereo.multiview.visibility.extinctions import (
 )
 from hyperspy_stereo.multiview.visibility.foreign import find_foreign_lines, measure_misfits
 from hyperspy_stereo.multiview.visibility.judging import Judgement, judge_lines, with_known_margins
+from hyperspy_stereo.multiview.visibility.threading_lines import are_threading, pool_classes
 from hyperspy_stereo.threads import in_threads
 
 FITTED_WORKING_PIXEL_NM = 2.3  # suits the lines of bright-field STEM, whose contrast is fitted
@@ -256,6 +257,11 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
     foreign = find_foreign_lines(misfits, network.line_lengths)
     of_lines = _weigh_verdicts(network, judgement) * foreign.credit[:, None]
     of_lines[np.isin(roles, list(WITHOUT_VECTOR))] = 0
+    if is_by_geometry(network) and are_threading(network):
+        assert network.crystal_frame is not None
+        classes = name_classes(series.candidates, network.crystal_frame)
+        of_lines = pool_classes(of_lines, classes, judgement.verdicts)
+        network.note(Series=series_record(network) | {"are_lines_threading": True})
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
     if is_by_geometry(network) and is_signed.any():
@@ -277,6 +283,8 @@ def _weigh_verdicts(network: DislocationNetwork, judgement: Judgement) -> np.nda
     probability = series.probability[np.searchsorted(network.line_index, range(network.n_lines))]
     if frame is None or not is_by_geometry(network):
         return probability
+    if series_entry(network, "are_indices_refuted"):
+        return np.zeros_like(probability)
     known = judgement.margins, series.reflections, series.candidates
     if frame.hexagonal:  # the law of the contrast, which is mostly that of cubic metals, errs there
         revised = heed_extinctions(probability, *known)

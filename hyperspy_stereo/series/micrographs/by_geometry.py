@@ -27,6 +27,7 @@ from hyperspy_stereo.multiview.specimen.survey import Survey, read_views
 from hyperspy_stereo.multiview.validation import check_by_prediction, predict_folds
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.multiview.visibility.threading_lines import warn_of_threading_lines
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from hyperspy_stereo.series.micrographs.record import (
@@ -103,6 +104,7 @@ def finish_geometry(
     note_found_length(network, includes_depthless)
     note_microscope(network)
     warn_of_foreign_lines(network)
+    warn_of_threading_lines(network)
     warn_of_findings(network)
     _warn_of_doubts(survey.geometry, placed)
     return network
