@@ -30,6 +30,7 @@ from hyperspy_stereo.series.reading.images import is_image
 from hyperspy_stereo.series.reading.logbook.arguments import open_series
 from hyperspy_stereo.series.reading.logbook.microscope import reuse_calibration
 from hyperspy_stereo.series.reading.points import find_saved_points
+from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
 from hyperspy_stereo.series.scans.scan_steps import Step, resumable, run_in_turn, run_side_by_side
@@ -98,8 +99,8 @@ def reconstruct_series(
     patterns: Sequence[Signal2D | np.ndarray | str | os.PathLike | None]
     | IndexedPatterns
     | None = None,
-    g: Sequence[Sequence[int] | None] | Sequence[int] | None = None,
-    zone_axis: Sequence[Sequence[float] | None] | Sequence[float] | None = None,
+    g: Sequence[Sequence[int] | str | None] | Sequence[int] | str | None = None,
+    zone_axis: Sequence[Sequence[float] | str | None] | Sequence[float] | str | None = None,
     g_azimuth: Sequence[float | None] | float | None = None,
     holder_angles: Sequence[Sequence[float] | float | None] | None = None,
     holder_axis: float | Sequence[float] | None = None,
@@ -160,7 +161,9 @@ def reconstruct_series(
         The diffraction pattern of each image, in place of `g` and `g_azimuth`, or the result of
         ``index_patterns``.
     g, zone_axis : sequence of indices, optional
-        The excited reflection and the nearest zone axis of each recording; signs do not matter.
+        The excited reflection and the nearest zone axis of each recording, as numbers or as texts
+        such as "1-11". Without tilts, all g must be of one indexing, and not only of the right
+        families. With tilts, the signs and the order of the indices do not matter.
         Those of the first choose the indices of the result, unless all other images agree against
         them; a result warns of every g that it changes. For images, one set of indices may
         stand for all, and an image whose g is None serves only the geometry. For a scan they are
@@ -254,8 +257,8 @@ def reconstruct_series(
     thickness = None if measured is None else measured.value
     settings: dict[str, Any] = {
         "convergence_angle": convergence_angle,
-        "g": g,
-        "zone_axis": zone_axis,
+        "g": read_typed_indices(g, "g"),
+        "zone_axis": read_typed_indices(zone_axis, "zone_axis"),
         "patterns": patterns,
         "pattern_rotation": pattern_rotation,
         "g_azimuth": g_azimuth,

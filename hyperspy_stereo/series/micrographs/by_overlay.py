@@ -15,8 +15,18 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.verdicts import group_reflections
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    MIN_DETECTED_RESIDUAL,
+    MIN_DETECTED_VISIBLE,
+    SHOWN,
+    Verdict,
+    group_reflections,
+    line_verdicts,
+)
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.notes.families import object_to_indices
 from hyperspy_stereo.multiview.notes.notes import Notes
 from hyperspy_stereo.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG, group_images
 from hyperspy_stereo.multiview.planar.layout import detect_planar, lay_out_views
@@ -88,10 +98,48 @@ def reconstruct_planar(
         network = drop_unseen_lines(network)
         _share_among_placed(network, posed, is_placed)
     note_microscope(network)
+    _check_indices(network, notes, crystal)
     warn_of_foreign_lines(network)
     warn_of_findings(network)
     _warn_of_hidden_vectors(notes.g[is_placed], candidates, template.crystal_frame)
     return network
+
+
+def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) -> None:
+    """Warn if the reflections may be of different indexings; refuted ones give no vectors."""
+    series = network.series
+    assert series is not None
+    objection = object_to_indices(notes, crystal, series.candidates, _read_visibility(network))
+    if objection is None:
+        return
+    if objection.is_refuted:
+        network.series = replace(series, probability=np.zeros_like(series.probability))
+        network.note(Series=series_record(network) | {"are_indices_refuted": True})
+        opening = "The lines get no Burgers vectors, as the reflections do not fit one indexing"
+    else:
+        opening = "The Burgers vectors are wrong if the reflections are not of one indexing"
+    warnings.warn(
+        f"{opening}: {objection.cause}. Without tilts, each g must have the order and the signs "
+        "of its indices as in one indexed pattern, such as 002, 1-11 and 2-20, and not those of "
+        "its family. Give the arrows as g_azimuth to have their angles checked.",
+        CalibrationWarning,
+        stacklevel=4,
+    )
+
+
+def _read_visibility(network: DislocationNetwork) -> np.ndarray:
+    """Return 1 (L, S) where an image shows a line, -1 where it does not, and else 0.
+
+    Verdicts are unclear where images of one g disagree, so the detector decides there.
+    """
+    assert network.series is not None
+    verdicts = line_verdicts(network)
+    by_line = network.split_by_line(network.series.visibility)
+    means = np.reshape([each.mean(axis=0) for each in by_line], verdicts.shape)
+    is_unclear = verdicts == Verdict.UNCLEAR
+    is_shown = np.isin(verdicts, SHOWN) | (is_unclear & (means >= MIN_DETECTED_VISIBLE))
+    is_hidden = np.isin(verdicts, EXTINCT) | (is_unclear & (means < MIN_DETECTED_RESIDUAL))
+    return is_shown.astype(int) - is_hidden
 
 
 def _list_perfect_vectors(crystal: Crystal) -> np.ndarray:

@@ -35,6 +35,7 @@ from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
 from hyperspy_stereo.series.micrographs.record import describe_images
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.modes import checked_modes
+from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -66,6 +67,7 @@ def reconstruct_images(
             by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
         )
     recorded = read_images(signals, crystal, device=device, **settings)
+    warn_of_contradicting_names(signals, recorded.notes, crystal)
     record = describe_images(recorded, crystal)
     if min_probability is not None:
         record["min_probability"] = min_probability

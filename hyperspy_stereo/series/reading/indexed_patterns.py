@@ -36,6 +36,7 @@ from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_argume
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
+from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 from hyperspy_stereo.warning_classes import CalibrationWarning
@@ -208,7 +209,7 @@ def index_patterns(
         beam_energy = noted["beam_energy"] if beam_energy is None else beam_energy
     signals = open_patterns(patterns)
     angles = _complete_angles(signals, holder_angles)
-    typed = one_per_image(g, "g", len(signals))
+    typed = one_per_image(read_typed_indices(g, "g"), "g", len(signals))
     typed_g = np.array([(0, 0, 0) if hkl is None else material.plane_indices(hkl) for hkl in typed])
     energy = _choose_energy(signals, beam_energy)
     distinct = read_patterns(signals, checked_modes(mode, len(signals)), angles, energy)
