@@ -731,12 +731,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return tabulate_classes(self)
 
     def fault_table(self) -> pd.DataFrame:
-        """Return a row for each stacking fault or boundary that a series of images shows.
+        """Return a row for each fault candidate or boundary that a series of images shows.
 
-        `kind` is "fault", or "boundary" for a region that crosses the field.
+        `kind` is "fault", or "boundary" for a region that crosses the field. Each fault has the
+        `status` "candidate": it is often no stacking fault, or is not at its depth.
         `x`, `y` and `z` are its middle. Its `area` is that in the image if there are
         no tilts. `plane` is given where one close-packed plane fits the images. `partials` are the
-        lines that bound a fault. :meth:`plot_scans` draws the outlines.
+        lines along a candidate. :meth:`plot_scans` draws the outlines.
         """
         from hyperspy_stereo.crystallography import tabulate_faults
 

@@ -216,12 +216,14 @@ def _depthless_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
 
 
 def _finding_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
-    """Return the faults and boundaries of a series, and what was set aside."""
+    """Return the fault candidates and boundaries of a series, and what was set aside."""
     n_sheets = Counter(each.kind for each in list_sheets(network))
     n_lines = Counter(line_roles(network).tolist())
     figures = []
     if n_sheets[Kind.FAULT]:
-        figures.append(("faults", f"{n_sheets[Kind.FAULT]}, with {n_lines[Role.PARTIAL]} partials"))
+        partials = f"with {n_lines[Role.PARTIAL]} possible partials"
+        text = f"{n_sheets[Kind.FAULT]}, {partials}; confirm them in the images"
+        figures.append((PLURALS[Kind.FAULT], text))
     if n_sheets[Kind.BOUNDARY]:
         beyond = f"with {n_lines[Role.OTHER_GRAIN]} lines in or beyond them"
         figures.append(("boundaries", f"{n_sheets[Kind.BOUNDARY]}, {beyond}"))

@@ -61,7 +61,8 @@ def test_loops_are_closed_and_counted_by_class(irradiated):
 def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
     network, _, comparison = faulted
     assert comparison.count_sheets()["faults found"] >= 1
-    assert "fault" in set(network.fault_table()["kind"])
+    assert set(network.fault_table().query("kind == 'fault'")["status"]) == {"candidate"}
+    assert "fault candidates" in str(network)
     is_partial = (network.contrast_table()["kind"] == "partial").to_numpy()
     assert is_partial.any()
     assert np.isnan(network.burgers[is_partial[network.line_index]]).all()

@@ -1,4 +1,4 @@
-"""The stacking faults and the boundaries of a series of images, as a table."""
+"""The candidates for stacking faults, and the boundaries of a series of images, as a table."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ COLUMNS = {
     "area": float,
     "plane": str,
     "partials": object,
+    "status": str,
 }
 MAX_PLANE_ERROR_DEG = 5.0
 
@@ -53,5 +54,7 @@ def tabulate_faults(network: DislocationNetwork) -> pd.DataFrame:
             is_bounding = is_partial & find_bounding_lines(lines, sheet, working_pixel)
             partials = np.compress(is_bounding, labels_of(network)).tolist()
         centre = x, y, z if np.isfinite(sheet.error) else np.nan
-        rows.append((sheet.kind.name.lower(), *centre, step**2 * area, plane, tuple(partials)))
+        kind = sheet.kind.name.lower()
+        status = "candidate" if sheet.kind == Kind.FAULT else ""
+        rows.append((kind, *centre, step**2 * area, plane, tuple(partials), status))
     return as_table(pd.DataFrame(rows, columns=list(COLUMNS)).astype(COLUMNS), network.units)

@@ -40,7 +40,7 @@ PLURALS = {
     Kind.PARTICLE: "particles or dots",
     Kind.FRINGE: "other fringes or edges",
     Kind.SEAM: "seams of the camera",
-    Kind.FAULT: "faults",
+    Kind.FAULT: "fault candidates",
     Kind.BOUNDARY: "boundaries",
 }
 
@@ -141,7 +141,7 @@ def measure_set_aside(network: DislocationNetwork) -> dict[Kind, float]:
 
 
 def list_sheets(network: DislocationNetwork) -> list[Finding]:
-    """Return the faults and the boundaries of a series."""
+    """Return the fault candidates and the boundaries of a series."""
     findings = () if network.series is None else network.series._findings
     return [each for each in findings if each.kind.is_sheet]
 

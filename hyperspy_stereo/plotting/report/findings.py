@@ -22,7 +22,7 @@ KEY_FIGURES = (
     "lines with a Burgers vector",
     "junctions",
     "small loops",
-    "faults",
+    "fault candidates",
     "total length",
     "length in the image",
     "foil thickness",

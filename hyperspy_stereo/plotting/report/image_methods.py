@@ -183,8 +183,9 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
         sentences.append(FLAT_LOOPS if is_planar(network) else LOOPS_IN_SPACE)
     if list_sheets(network):
         sentences.append(
-            "Fringes of faults and boundaries were outlined, and lines that bound a fault or lie "
-            "beyond a boundary were given no vector."
+            "Regions of fringes were outlined as boundaries or as unconfirmed candidates for "
+            "stacking faults. Lines along such a candidate or beyond a boundary were given no "
+            "vector."
         )
     return [SECOND_NETWORK, *sentences] if sentences else []
 

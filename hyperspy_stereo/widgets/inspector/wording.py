@@ -28,7 +28,7 @@ MAX_LISTED_VECTORS = 3
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
 WHY_NO_VECTOR = {
     NONE_FITS: "no candidate for b fits",
-    Role.PARTIAL.label: "it bounds a fault, so b is that of a partial",
+    Role.PARTIAL.label: "it bounds a fault candidate, so it may be a partial",
     Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is another",
 }
 PAST_TENSE = {
