@@ -48,7 +48,7 @@ def _add_to_groups(loops: Sequence[Copies], groups: list[list[Copies]]) -> None:
 
 
 def _triangulate(copies: Sequence[Copies]) -> Copies:
-    precisions = invert_symmetric([_covariance(copy) for copy in copies])
+    precisions = invert_symmetric(np.array([_covariance(copy) for copy in copies]))
     pull = np.einsum("nij,nj->i", precisions, [_centre(copy) for copy in copies])
     centre = solve_symmetric(precisions.sum(axis=0), pull)
     best = max(copies, key=lambda copy: copy.confidence.mean())

@@ -18,8 +18,9 @@ from hyperspy_stereo.multiview.posing.placing import Placement
 from hyperspy_stereo.multiview.reconstruction import describe_geometry
 from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.multiview.specimen.habits import Habits
+from hyperspy_stereo.multiview.specimen.meshes import drop_meshes
 from hyperspy_stereo.multiview.specimen.ring_evidence import Cues, rate_rings
-from hyperspy_stereo.multiview.specimen.rings import fit_rings
+from hyperspy_stereo.multiview.specimen.rings import Ring, fit_rings
 from hyperspy_stereo.multiview.specimen.seams import find_seams
 from hyperspy_stereo.multiview.specimen.sheets import find_sheets
 from hyperspy_stereo.multiview.specimen.sorting import Suspicion, sort_lines
@@ -132,6 +133,26 @@ def test_a_stretch_is_set_aside_if_the_views_agree_and_it_is_long(geometry):
     assert [each.kind for each in aside] == [Kind.CURTAIN] * 2
     np.testing.assert_array_equal(kept.lines[0], LINES[1])
     assert len(kept.lines[1]) == pytest.approx(len(LINES[2]) - 25, abs=2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("plane", "n_kept"), [(-4.0, 3), (4.0, 0)])
+def test_inclined_lines_are_no_fringes_away_from_a_sheet(geometry, plane, n_kept):
+    unsure = replace(geometry, confidence=np.full(3, 0.7))
+    slight = Suspicion(np.full(SHAPE, -0.2), np.full(SHAPE, Kind.FAULT_FRINGE, np.uint8))
+    known = [slight] * len(CAMERAS), [np.full(SHAPE, plane)] * len(CAMERAS)
+    assert len(sort_lines(unsure, *known)[0].lines) == n_kept
+    level = replace(unsure, lines=[line * (1, 1, 0) for line in LINES])
+    assert not sort_lines(level, *known)[0].lines
+
+
+def test_a_ring_along_a_line_that_runs_on_is_no_loop():
+    ring = Ring(np.zeros(3), np.array([0.0, 0, 1]), 15.0, 1.0, 10.0, 0.8, *np.ones((3, 1)))
+    arc = ring.points[: len(ring.points) // 2]
+    running_on = resample(np.vstack([arc, 5 * arc[-1]]))
+    assert drop_meshes([ring], [running_on]) == []
+    assert len(drop_meshes([ring], [resample(arc)])) == 1
+    assert len(drop_meshes([ring._replace(confidence=0.99)], [running_on])) == 1
 
 
 @pytest.mark.slow

@@ -100,6 +100,7 @@ def test_arrows_confirm_or_refute_the_members():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:Lines with b =")
 def test_a_figure_that_is_typed_by_families_gets_no_vectors():
     panels = as_signals(draw_panels())
     with pytest.warns(CalibrationWarning, match="no Burgers vectors, as the reflections"):

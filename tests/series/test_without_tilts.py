@@ -23,7 +23,11 @@ from tests.series.drawn_figure import (
     write_rotated_pair,
 )
 
-pytestmark = pytest.mark.filterwarnings("ignore:Lines with b =", "ignore:The lines have no Burgers")
+pytestmark = pytest.mark.filterwarnings(
+    "ignore:Lines with b =",
+    "ignore:The lines have no Burgers",
+    "ignore:The Burgers vectors are wrong if",
+)
 TRIANGLE = [(10, 10), (90, 20), (50, 80)]
 
 

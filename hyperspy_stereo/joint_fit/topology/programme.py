@@ -54,8 +54,8 @@ def _minimise(
 
     Choosing no meeting is always feasible, so a failure is one of rounding, or of the node limit.
     """
-    limit = {"node_limit": MAX_NODES} if is_integer else {}
-    attempts = [
+    limit: dict[str, float] = {"node_limit": MAX_NODES} if is_integer else {}
+    attempts: list[tuple[np.ndarray, dict[str, float]]] = [
         (costs, limit),
         (costs, limit | {"presolve": False}),
         (costs.round(COARSE_DECIMALS), {"mip_rel_gap": np.inf}),  # takes the first solution

@@ -25,6 +25,14 @@ MIN_DOUBT_IN_IMAGE = 1.0
 # In space it is the higher, the cleaner a specimen is by the fraction of its doubted length.
 MIN_DOUBTS_IN_SPACE = 1.0, -0.8
 DOUBTED_FRACTIONS = 0.03, 0.08
+# A line gets credit, in log odds, if it is inclined to the foil. Pairs are from none to all of it.
+SURE_CREDIT = 1.5
+OFF_SHEET_CREDIT = 2.0
+INCLINED_SINES = 0.25, 0.55
+SURE_CONFIDENCES = 0.85, 0.95
+CLEAR_OF_SHEET_LOG_ODDS = 2.0
+SLOPE_SIGMA_POINTS = 4.0
+LEVEL_KINDS = Kind.FAULT_FRINGE, Kind.CURTAIN, Kind.FRINGE
 CUT_COST = 5.0  # in log odds of points, which are 3 px apart
 UNMATCHED_WEIGHT = 0.03  # of a view that does not show a point
 # Log odds on a known path, and on a particle; a line that only crosses either is not cut.
@@ -83,9 +91,12 @@ class Suspicion:
 
 
 def sort_lines(
-    geometry: Geometry, suspicions: Sequence[Suspicion]
+    geometry: Geometry, suspicions: Sequence[Suspicion], planes: Sequence[np.ndarray] | None = None
 ) -> tuple[Geometry, list[Finding]]:
-    """Return the geometry of the lines that the views do not refute, and the others in its foil."""
+    """Return the geometry of the lines that the views do not refute, and the others in its foil.
+
+    The `planes` are the log odds of a fault or a boundary in the pixels of each view.
+    """
     if not geometry.lines:
         return geometry, []
     lines = Polylines(geometry.lines)
@@ -96,11 +107,17 @@ def sort_lines(
     doubts = np.array([nearest_values(each.doubt, xy) for each, xy in pairs], float)
     kinds = np.array([nearest_values(each.kind, xy) for each, xy in pairs])
     weights = sightings.is_inside * (sightings.matches + UNMATCHED_WEIGHT)
-    doubt = np.sum(weights * doubts, axis=0) / (weights.sum(axis=0) + 1e-9)
+    fractions = weights / (weights.sum(axis=0) + 1e-9)
+    doubt = np.sum(fractions * doubts, axis=0)
+    on_plane = np.zeros(len(doubt))
+    if planes is not None:
+        of_views = np.array(list(map(nearest_values, planes, crests)), float)
+        on_plane = np.sum(fractions * of_views.clip(-MAX_LOG_ODDS, MAX_LOG_ODDS), axis=0)
+    credit = _credit_inclined_lines(lines, geometry.confidence, kinds, fractions, on_plane)
 
     doubted = np.mean(doubt > min(MIN_DOUBTS_IN_SPACE))
     min_doubt = np.interp(doubted, DOUBTED_FRACTIONS, MIN_DOUBTS_IN_SPACE)
-    is_aside = _choose_stretches(lines, doubt - min_doubt)
+    is_aside = _choose_stretches(lines, doubt - credit - min_doubt)
     sigmas = np.concatenate(geometry.sigmas)
     votes = weights * (doubts + MAX_LOG_ODDS).clip(0)
     aside = [
@@ -117,6 +134,30 @@ def sort_lines(
         is_shown=[is_shown[:, run] for run in runs],
     )
     return kept, aside
+
+
+def _credit_inclined_lines(
+    lines: Polylines,
+    confidence: np.ndarray,
+    kinds: np.ndarray,
+    fractions: np.ndarray,
+    on_plane: np.ndarray,
+) -> np.ndarray:
+    """Return the log odds (N,) that the course in space adds in favour of a dislocation.
+
+    The contrast of an inclined line oscillates, and in one image resembles dots or fringes. But
+    true fringes and curtains are level with the foil, and particles give no sure course. The
+    `fractions` (S, N) weigh the `kinds` of the views; `on_plane` (N,) is the log odds of a sheet.
+    """
+    slopes = np.abs(lines.smooth(lines.tangents[:, 2], SLOPE_SIGMA_POINTS))
+    inclined = np.interp(slopes, INCLINED_SINES, (0, 1))
+    sure = np.interp(confidence[lines.line], SURE_CONFIDENCES, (0, 1))
+    # On a sheet, fringes that are matched with their neighbours can be inclined too.
+    off_sheets = np.interp(-on_plane, (0, CLEAR_OF_SHEET_LOG_ODDS), (0, 1))
+    of_fringes = np.sum(fractions * np.isin(kinds, LEVEL_KINDS), axis=0)
+    of_particles = np.sum(fractions * (kinds == Kind.PARTICLE), axis=0)
+    by_confidence = SURE_CREDIT * sure * (of_fringes + of_particles)
+    return inclined * (by_confidence + OFF_SHEET_CREDIT * off_sheets * of_fringes)
 
 
 def sort_curves(

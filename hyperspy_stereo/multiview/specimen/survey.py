@@ -18,6 +18,7 @@ from hyperspy_stereo.multiview.planar.following import Follower, Track
 from hyperspy_stereo.multiview.polylines import Polylines, normalise
 from hyperspy_stereo.multiview.specimen.flat_rings import track_loops
 from hyperspy_stereo.multiview.specimen.habits import Habits
+from hyperspy_stereo.multiview.specimen.meshes import drop_meshes
 from hyperspy_stereo.multiview.specimen.ring_evidence import measure_cues, rate_rings
 from hyperspy_stereo.multiview.specimen.rings import Ring, fit_rings
 from hyperspy_stereo.multiview.specimen.seams import find_seams
@@ -93,7 +94,7 @@ def survey_views(
         of_particles = [project(geometry.cameras, ring.points) for ring in particles]
         suspicions = _explain(suspicions, of_particles, Kind.PARTICLE)
     suspicions = _explain(suspicions, paths)
-    kept, aside = sort_lines(geometry, suspicions)
+    kept, aside = sort_lines(geometry, suspicions, [each.plane for each in features])
     suspicions = _explain(suspicions, [project(geometry.cameras, each.points) for each in aside])
     views, curves = zip(*map(sort_curves, geometry.views, suspicions), strict=True)
     explained, counted = measure_coverage(views, kept.cameras, kept.faces, Polylines(kept.lines))
@@ -128,7 +129,8 @@ def _sort_rings(
         for ring, probability in zip(rings, probabilities.tolist(), strict=True)
     ]
     loops = [ring.with_true_size() for ring in rated if ring.confidence > MIN_LOOP_PROBABILITY]
-    return loops, [ring for ring in rated if ring.confidence < MAX_PARTICLE_PROBABILITY]
+    particles = [ring for ring in rated if ring.confidence < MAX_PARTICLE_PROBABILITY]
+    return drop_meshes(loops, geometry.lines), particles
 
 
 def _explain(

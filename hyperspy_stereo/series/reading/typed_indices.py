@@ -36,7 +36,7 @@ def read_typed_indices(value: Any, key: str) -> Any:
     if not hasattr(value, "__len__") or isinstance(value, dict) or getattr(value, "ndim", 1) == 0:
         return value
     entries = list(value)
-    if any(isinstance(each, Real) and abs(each) >= MIN_RUN_TOGETHER for each in entries):
+    if any(abs(float(each)) >= MIN_RUN_TOGETHER for each in entries if isinstance(each, Real)):
         raise ValueError(
             f"{key}={value!r} was given, whose numbers look like indices without their commas. "
             f"Give {EXAMPLES}."
@@ -70,7 +70,7 @@ def warn_of_contradicting_names(signals: Sequence[Any], notes: Notes, crystal: C
     stems = [PureWindowsPath(title).stem for title in titles]
     after_g = np.array([_find_reflection(AFTER_G, stem, crystal) for stem in stems])
     alone = np.array([_find_reflection(ALONE, stem, crystal) for stem in stems])
-    is_labelled = after_g.any(axis=1)
+    is_labelled = np.count_nonzero(after_g, axis=1) > 0
     named = np.where(is_labelled[:, None], after_g, alone)
     is_compared = named.any(axis=1) & g.any(axis=1)
 
