@@ -98,7 +98,7 @@ def reconstruct_planar(
         network = drop_unseen_lines(network)
         _share_among_placed(network, posed, is_placed)
     note_microscope(network)
-    _check_indices(network, notes, crystal)
+    _check_indices(network, replace(notes, g=notes.g * is_placed[:, None]), crystal)
     warn_of_foreign_lines(network)
     warn_of_findings(network)
     _warn_of_hidden_vectors(notes.g[is_placed], candidates, template.crystal_frame)
