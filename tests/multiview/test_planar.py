@@ -88,3 +88,7 @@ def test_a_clear_loop_is_cut_from_the_faint_bridge_at_its_end():
     everywhere = np.ones((2, len(curve)))
     assert cut_chain(curve, np.where(curve[:, 1] > 0, 0.2, 1), everywhere) == [10]
     assert cut_chain(curve, np.where(curve[:, 1] > 0, 0.7, 1), everywhere) == []
+
+    long_line = resample(np.array([(-60.0, 0), (30, 0), (30, 30)]))
+    fading = np.where(long_line[:, 1] > 0, 0.2, 1)
+    assert cut_chain(long_line, fading, np.ones((2, len(long_line)))) == []

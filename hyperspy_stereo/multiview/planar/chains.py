@@ -12,6 +12,7 @@ from scipy.signal import find_peaks
 from hyperspy_stereo.multiview.polylines import normalise
 
 MIN_LINK_POINTS = 4
+MAX_LINK_POINTS = 20  # a longer one is a line, whose contrast may well fade towards its end
 MAX_GAP_HEIGHT = 0.4  # of the ridge, relative to the lower one of its two neighbouring crests
 MIN_CORNER_DEG = 45.0
 CORNER_POINTS = 2  # before and after a point, between which a curve turns
@@ -39,8 +40,8 @@ def _find_joints(curve: np.ndarray, heights: np.ndarray) -> np.ndarray:
 def cut_chain(curve: np.ndarray, heights: np.ndarray, detection: np.ndarray) -> list[int]:
     """Return the indices of the points at which a curve (n, 2) passes from a defect to another.
 
-    These are the joints between links that differ in the `heights` (n,) of their own ridge, or in
-    their `detection` (S, n) in any view.
+    These are the joints between short links that differ in the `heights` (n,) of their own ridge,
+    or in their `detection` (S, n) in any view.
     """
     joints = _find_joints(curve, heights)
     of_links = np.array([link.mean(axis=1) for link in np.split(detection, joints, axis=1)])
@@ -48,4 +49,5 @@ def cut_chain(curve: np.ndarray, heights: np.ndarray, detection: np.ndarray) -> 
     contrasts = np.array([np.median(link) for link in np.split(heights, joints)])
     fainter, clearer = np.sort([contrasts[:-1], contrasts[1:]], axis=0)
     is_cut = (changes >= MIN_LINK_CHANGE) | (fainter < MAX_GAP_HEIGHT * clearer)
-    return joints[is_cut].tolist()
+    is_short = np.diff([0, *joints, len(curve)]) <= MAX_LINK_POINTS
+    return joints[is_cut & is_short[:-1] & is_short[1:]].tolist()
