@@ -81,7 +81,8 @@ def object_to(typed, true=None, **notes):
 def test_extinctions_refute_families_and_not_the_true_indices():
     assert object_to(TRUE_G) is None
     assert object_to([(2, 0, 0), (1, 1, 1), (2, 2, 0), (2, 2, 0)], TRUE_G).is_refuted
-    assert object_to([(1, -1, 1), (1, -1, 1)], [(1, -1, 1), (1, 1, -1)]).is_refuted
+    twice = object_to([(1, -1, 1), (-1, 1, -1)], [(1, -1, 1), (1, 1, -1)])
+    assert not twice.is_refuted and "same g" in twice.cause
 
 
 def test_families_are_doubted_only_where_their_members_matter():

@@ -6,6 +6,7 @@ each family. Without them, only the arrows and the extinctions of the lines can 
 
 from __future__ import annotations
 
+from itertools import combinations
 from typing import NamedTuple
 
 import numpy as np
@@ -24,6 +25,9 @@ MIN_REFUTING_ERROR_DEG = 33.0
 MIN_UNFIT_LINES = 3
 MIN_UNFIT_FRACTION = 0.12
 MAX_REMAINING_FRACTION = 1 / 3  # of those lines, under the best other members of the families
+# For two images of one g that cannot be under one reflection:
+MIN_OWN_LINES = 2  # that each shows alone
+MIN_DIFFERING_FRACTION = 0.25  # of the lines that either shows
 N_KEPT_INDEXINGS = 200  # while the images are added one by one
 
 
@@ -70,6 +74,15 @@ def object_to_indices(
         remaining_error = np.nanmax(_compare_arrows(notes, families, crystal))
         return Objection(cause, bool(remaining_error <= MAX_CONFIRMING_ERROR_DEG))
 
+    # Mistaken verdicts and partials also contradict the indices, so the lines alone refute none.
+    are_families = all(map(_is_name_of_family, notes.g, families))
+    for first, second in combinations(range(len(notes)), 2):
+        is_same = any(np.array_equal(notes.g[first], sign * notes.g[second]) for sign in (1, -1))
+        can_differ = is_same and len(families[first]) > 1
+        if can_differ and _show_other_lines(visibility[:, first], visibility[:, second]):
+            pair = f"{notes.names[first]} and {notes.names[second]}"
+            return Objection(f"{pair} have the same g, but show different lines", are_families)
+
     is_tested = (visibility > 0).any(axis=1) & (np.count_nonzero(visibility, axis=1) >= 2)
     visibility = visibility[is_tested]
     n_unfit = count_unfit_lines(list(notes.g[:, None]), candidates, visibility)
@@ -80,11 +93,11 @@ def object_to_indices(
                 f"{n_unfit} of {len(visibility)} lines fit no Burgers vector, and only "
                 f"{n_remaining} would remain under equivalent reflections"
             )
-            return Objection(cause, is_refuted=True)
+            return Objection(cause, are_families)
 
     if np.abs(np.sum(notes.g * notes.zone_axis, axis=1)).max() > 1e-6:
         return Objection("a g is not normal to its zone axis", is_refuted=False)
-    if all(map(_is_name_of_family, notes.g, families)):
+    if are_families:
         return Objection("all are written like the names of their families", is_refuted=False)
     return None
 
@@ -109,6 +122,16 @@ def count_unfit_lines(
         n_unfit = np.count_nonzero(~is_allowed.any(axis=2), axis=1)
         is_allowed = is_allowed[np.argsort(n_unfit, kind="stable")[:N_KEPT_INDEXINGS]]
     return int(n_unfit.min())
+
+
+def _show_other_lines(first: np.ndarray, second: np.ndarray) -> bool:
+    """Return whether each of two images shows lines (L,) that the other lacks.
+
+    If only one of them does, the other may just be fainter.
+    """
+    n_tested = np.count_nonzero((first * second != 0) & (np.maximum(first, second) > 0))
+    n_own = [np.count_nonzero(first - second == difference) for difference in (2, -2)]
+    return min(n_own) >= MIN_OWN_LINES and sum(n_own) >= MIN_DIFFERING_FRACTION * n_tested
 
 
 def _has_other_indexing(g: np.ndarray, families: list[np.ndarray], crystal: Crystal) -> bool:

@@ -134,8 +134,10 @@ def _read_visibility(network: DislocationNetwork) -> np.ndarray:
     """
     assert network.series is not None
     verdicts = line_verdicts(network)
-    by_line = network.split_by_line(network.series.visibility)
-    means = np.reshape([each.mean(axis=0) for each in by_line], verdicts.shape)
+    detected = network.series.visibility
+    starts = np.searchsorted(network.line_index, range(network.n_lines))
+    n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
+    means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
     is_unclear = verdicts == Verdict.UNCLEAR
     is_shown = np.isin(verdicts, SHOWN) | (is_unclear & (means >= MIN_DETECTED_VISIBLE))
     is_hidden = np.isin(verdicts, EXTINCT) | (is_unclear & (means < MIN_DETECTED_RESIDUAL))
