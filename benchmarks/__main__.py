@@ -18,7 +18,7 @@ from pathlib import Path
 
 # The studies of each subject are modules in its folder; a subject without any is one module.
 SUBJECTS = {
-    "lines": ["planes", "joint-fit", "real-pairs", "reflections", "junctions"],
+    "lines": ["planes", "joint-fit", "real-pairs", "tilted-pairs", "reflections", "junctions"],
     "scans": [
         "light-field",
         "few-views",

@@ -102,6 +102,7 @@ class Plan(NamedTuple):
     is_relaxed: bool = False
     has_boundary: bool = False
     is_sketched: bool = False
+    tilts: tuple[float, ...] = ()  # if any, the images are of one reflection, at these degrees
 
     @classmethod
     def of_field(cls, number: int) -> Plan:
@@ -160,7 +161,12 @@ class Mounting(NamedTuple):
         holder_axis, azimuth = rng.uniform(-180, 180, 2)
         conditions = _draw_conditions(rng, plan)
         material = crystal(plan.material)
-        level, settings = mount_crystal(material, conditions, VOLTAGE_KV, holder_axis, azimuth)
+        tilted = [conditions[0]._replace(off_zone=tilt) for tilt in plan.tilts]
+        level, settings = mount_crystal(
+            material, tilted + conditions, VOLTAGE_KV, holder_axis, azimuth
+        )
+        if tilted:
+            conditions, settings = tilted, settings[: len(tilted)]
         return cls(microscope, holder_axis, conditions, level, settings, _draw_bend(rng))
 
     def tilt(

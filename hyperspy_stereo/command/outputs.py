@@ -329,7 +329,8 @@ def print_result(result: Result) -> None:
             print_row("cleaning", note)
     elif result.pair is not None and result.pair.metadata.has_item("Stereo.Alignment"):
         found = result.pair.metadata.Stereo.Alignment
-        print_row("align", f"{found.n_inliers} features, residual {found.residual:.2f} px")
+        basis = f"{found.n_inliers} features" if found.n_inliers else "by the lines"
+        print_row("align", f"{basis}, residual {found.residual:.2f} px")
     text = f"{network.n_lines} lines, {network.total_length:.0f} {network.units} in all"
     if network.n_lines and not is_planar(network):
         text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"

@@ -50,6 +50,7 @@ class DrawnMarks:
     first: int = 10  # rows that give the grey level of a strip
     block: int = 8  # px, JPEG block: the image may bleed this far into a strip
     noisy: int = 3  # rows on either side that locate the edge of the image
+    level_edge: float = 0.1  # fraction of the columns in which a strip ends in the same row
     bar_extreme: float = 0.01  # `extreme` for bars that are found in a single image
     bar_flat: float = 0.3  # the same in units of the noise, which drawings do not have
     largest: float = 0.1  # of the image, bar and text together; beyond that only the bar is masked
@@ -152,6 +153,8 @@ def _strip_above(view: np.ndarray, upside_down: bool = False) -> int:
     end = int(np.argmin(even))
     if end == 0 or end >= most:  # no strip, or an even background without an end
         return 0
+    if _is_blank_corner(view):
+        return 0
     ink = np.zeros(view.shape, bool)
     ink[:end] = away[:end] > max(near, MARKS.ink * away[:end].max())
     marks = _bars_and_letters(ink[::-1] if upside_down else ink)
@@ -167,6 +170,14 @@ def _strip_above(view: np.ndarray, upside_down: bool = False) -> int:
     level = np.abs(np.median(rows, axis=1) - background)
     soft = level[end : end + MARKS.block] < np.median(level[end + MARKS.block :][: MARKS.block]) / 2
     return end + int(np.argmin(np.append(soft, False)))
+
+
+def _is_blank_corner(view: np.ndarray) -> bool:
+    """Whether the blank top of an image ends along a slope, as that of a rotated image does."""
+    heights = np.argmax(view != np.median(view[0]), axis=0)
+    n_columns = np.bincount(heights, minlength=2)[1:]
+    is_blank = n_columns.sum() >= MARKS.full * len(heights)
+    return bool(is_blank and n_columns.max() < MARKS.level_edge * n_columns.sum())
 
 
 def _marked(left: np.ndarray, right: np.ndarray) -> np.ndarray:

@@ -155,6 +155,13 @@ class MatchedLines:
         names = ("points", "disparity", "sigma", "confidence", "line", "status")
         return replace(self, **{name: getattr(self, name)[which] for name in names})
 
+    def followed_by(self, other: MatchedLines) -> MatchedLines:
+        """These lines, and then further ones of the same view."""
+        other = replace(other, line=other.line + self.line.max(initial=-1) + 1)
+        names = ("points", "disparity", "sigma", "confidence", "line", "status")
+        both = [np.concatenate([getattr(self, name), getattr(other, name)]) for name in names]
+        return MatchedLines(self.view, *both)
+
 
 CurveMatch = MatchedLines
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Callable
 from dataclasses import replace
 
 import numpy as np
@@ -12,6 +13,7 @@ from hyperspy_stereo.geometry.views import parallax_axis, stereo_angle
 from hyperspy_stereo.lines.boundary_lines import without_boundaries
 from hyperspy_stereo.lines.detected_views import DetectedViews, ViewSet, sets_to_match
 from hyperspy_stereo.lines.fit.error_bars import with_tilt_errors
+from hyperspy_stereo.lines.matches import MatchedLines
 from hyperspy_stereo.lines.matching.combining import join_networks, network_from_matches
 from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_existence
 from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
@@ -29,6 +31,9 @@ MAX_FORESHORTENING_PX = 0.25
 # than 5 degrees apart.
 MAX_DEPTH_PER_WIDTH = 4
 
+# Takes two views with their parallax along one direction, and any range of disparities.
+Tracer = Callable[[DetectedViews, tuple[float, float] | None], list[MatchedLines]]
+
 
 def reconstruct_lines(
     views: DetectedViews,
@@ -37,8 +42,12 @@ def reconstruct_lines(
     min_length: float | None = None,
     refine: str | None = "auto",
     show_progressbar: bool = False,
+    tracer: Tracer | None = None,
 ) -> DislocationNetwork:
-    """Match the lines of all views, combine what pairs of views show, and fit it to all images."""
+    """Match the lines of all views, combine what pairs of views show, and fit it to all images.
+
+    A `tracer` takes the place of the matcher, and its depths are fitted only on request.
+    """
     if refine == "joint" and views.images is None:
         raise ValueError(
             'refine="joint" fits lines to the images, and this map holds none: make it by '
@@ -48,7 +57,7 @@ def reconstruct_lines(
     sets = sets_to_match(views)
     networks = []
     for each in tqdm(sets, desc="Views matched", delay=2.0, disable=not show_progressbar):
-        networks.append(_match(views, each, disparity_range, min_confidence, min_length))
+        networks.append(_match(views, each, disparity_range, min_confidence, min_length, tracer))
 
     masks = [views.lines[each.chosen] > views.threshold for each in sets]
     network = without_boundaries(join_networks(networks, min_length, masks), views)
@@ -57,7 +66,8 @@ def reconstruct_lines(
 
     # Series of dozens of tilts would take long, and much memory.
     is_series = views.seen.kind == "tilt" and len(views.lines) > 2
-    if views.images is not None and (refine == "joint" or (refine == "auto" and not is_series)):
+    is_fitted = refine == "joint" or (refine == "auto" and not is_series and tracer is None)
+    if views.images is not None and is_fitted:
         network = _fit(network, views, views.images, show_progressbar)
     network = with_tilt_errors(network, *views.displaced)
     network.source_images = _source_images(views, sets[0])
@@ -76,6 +86,7 @@ def _match(
     disparity_range: tuple[float, float] | None,
     min_confidence: float,
     min_length: float | None,
+    tracer: Tracer | None,
 ) -> DislocationNetwork:
     """Return the lines that one set of views shows."""
     seen, shape = views.seen, views.lines.shape[1:]
@@ -88,16 +99,21 @@ def _match(
         return _raised(stretched(stack, each.incidence) if uneven else stack, views.rows_below)
 
     lines = views.lines[each.chosen]
-    masks = level(lines > views.threshold)
-    matches = match_views(
-        None if each.images is None else level(each.images),
-        masks,
-        candidates=masks | level(lines > views.candidate_threshold),
-        offsets=part.offsets,
-        disparity_range=disparity_range,
-    )
-    if views.by_detector:
-        matches = with_existence(matches, level(lines), part.offsets, views.threshold)
+    images = None if each.images is None else level(each.images)
+    if tracer is not None:
+        levelled = replace(views, lines=level(lines), images=images, seen=part)
+        matches = tracer(levelled, disparity_range)
+    else:
+        masks = level(lines > views.threshold)
+        matches = match_views(
+            images,
+            masks,
+            candidates=masks | level(lines > views.candidate_threshold),
+            offsets=part.offsets,
+            disparity_range=disparity_range,
+        )
+        if views.by_detector:
+            matches = with_existence(matches, level(lines), part.offsets, views.threshold)
     if len(views.lines) == 2:
         for reason in chance_warnings(matches, shape, disparity_range):
             warnings.warn(reason, AlignmentWarning, stacklevel=4)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 from skimage.transform import rescale
@@ -71,6 +72,7 @@ LIMITS = PairLimits()
 
 WORKING_SIZE = 512  # px; finer detail adds time, not certainty: windows locate to ~0.1 px
 SMALLEST = 64  # px, of the images and of their common area
+AREA_SAMPLES = 129  # along each side of an image, at which the common area is sought
 
 
 @dataclass(frozen=True)
@@ -114,6 +116,47 @@ class Alignment:
     right: np.ndarray
 
 
+class LinePose(NamedTuple):
+    """How two tilted images fit onto each other as views of the lines in one foil.
+
+    Attributes
+    ----------
+    matrix : (2, 3) ndarray
+        Similarity from the left image to the right one, which leaves only parallax.
+    middle : (2, 3) ndarray
+        Affine map of the middle of the foil, from the left image to the right one.
+    tilt_axis : float
+        Angle of the tilt axis from the vertical of the left image, degrees.
+    shown_axis : float or None
+        The tilt axis that the images show, if they show one.
+    parallax : float
+        Distance between the images of the two faces, px.
+    residual : float
+        Estimated error of `matrix` across the parallax, px.
+    is_clear : bool
+        Whether the lines fit far better than by chance.
+    """
+
+    matrix: np.ndarray
+    middle: np.ndarray
+    tilt_axis: float
+    shown_axis: float | None
+    parallax: float
+    residual: float
+    is_clear: bool
+
+    def enlarged(self, factor: float) -> LinePose:
+        """Return the pose for images that are larger by a factor, with the same outer edges."""
+        to_large = np.column_stack([factor * np.eye(2), np.full(2, (factor - 1) / 2)])
+        matrix, middle = (
+            compose_affine(to_large, compose_affine(each, invert_affine(to_large)))
+            for each in (self.matrix, self.middle)
+        )
+        parallax = factor * self.parallax
+        residual = factor * self.residual
+        return self._replace(matrix=matrix, middle=middle, parallax=parallax, residual=residual)
+
+
 def checked_image(image: np.ndarray, name: str) -> np.ndarray:
     """An image as float32, or an error that says why it cannot be aligned."""
     image = np.asarray(image)
@@ -144,7 +187,9 @@ def resampled(image: np.ndarray, to_aligned: np.ndarray, shape: tuple[int, int])
     """One view on a common grid (H, W), to which `to_aligned` (2, 3) maps its pixels."""
     back = invert_affine(to_aligned)
     shift = np.round(back[:, 2]).astype(int)
-    if np.allclose(back[:, :2], np.eye(2), atol=1e-9) and np.allclose(back[:, 2], shift, atol=1e-6):
+    is_within = (shift >= 0).all() and (shift[::-1] + shape <= image.shape).all()
+    is_shift = np.allclose(back[:, :2], np.eye(2), atol=1e-9)
+    if is_within and is_shift and np.allclose(back[:, 2], shift, atol=1e-6):
         return image[shift[1] : shift[1] + shape[0], shift[0] : shift[0] + shape[1]].copy()
     return warp(image, back, shape, order=3).astype(np.float32)
 
@@ -350,6 +395,50 @@ def common_grid(
     shape = (box[3] - box[1] + 1, box[2] - box[0] + 1)
     to_aligned[:, :, 2] -= box[:2]
     return to_aligned, shape
+
+
+def align_by_pose(images: np.ndarray, pose: LinePose, is_axis_given: bool) -> Alignment:
+    """Return two images (2, H, W) on a grid that contains all of their common area.
+
+    An upright rectangle within that area would lose up to half of it under an oblique axis. Beyond
+    its own edges, each view is blank.
+    """
+    shape = images.shape[1], images.shape[2]
+    to_aligned, _ = common_grid(pose.matrix, pose.tilt_axis, shape)
+    last = np.array(shape[::-1]) - 1
+    samples = np.linspace(0, 1, AREA_SAMPLES)
+    in_left = last * np.dstack(np.meshgrid(samples, samples)).reshape(-1, 2)
+    in_right = apply_affine(pose.middle, in_left)
+    is_common = (np.abs(in_right - last / 2) <= (last + pose.parallax) / 2).all(axis=1)
+    common = np.vstack(
+        [
+            apply_affine(to_aligned[0], in_left[is_common]),
+            apply_affine(to_aligned[1], in_right[is_common].clip(0, last)),
+        ]
+    )
+    first = np.round(common.min(axis=0))
+    width, height = np.round(common.max(axis=0) - first + 1).astype(int)
+    to_aligned[:, :, 2] -= first
+
+    views = []
+    for image, matrix in zip(images.astype(np.float32), to_aligned, strict=True):
+        to_padded = invert_affine(matrix) + np.array([0, 0, 1])
+        is_inside = warp(np.pad(np.ones(shape, bool), 1), to_padded, (height, width), order=0)
+        view = resampled(image, matrix, (height, width))
+        views.append(np.where(is_inside, view, np.median(image)))
+    return Alignment(
+        matrix_left_to_right=pose.matrix,
+        tilt_axis=pose.tilt_axis,
+        tilt_axis_known=is_axis_given or pose.shown_axis is not None,
+        n_inliers=0,
+        n_matches=0,
+        residual=pose.residual,
+        parallax=pose.parallax / np.sqrt(12),  # of depths that are even between the faces
+        left_to_aligned=to_aligned[0],
+        right_to_aligned=to_aligned[1],
+        left=views[0],
+        right=views[1],
+    )
 
 
 def lines_of(image: np.ndarray) -> Lines:

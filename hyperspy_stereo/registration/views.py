@@ -10,27 +10,35 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
-from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.geometry.views import rotate_incidence, stereo_angle
 from hyperspy_stereo.image.burnt_in import without_text
 from hyperspy_stereo.registration.by_lines import NoAgreementError
 from hyperspy_stereo.registration.by_particles import register_by_particles
+from hyperspy_stereo.registration.by_texture import angle_between_axes
 from hyperspy_stereo.registration.pair import (
     Alignment,
+    LinePose,
+    align_by_pose,
     align_tilted,
     checked_image,
-    common_grid,
     on_working_grid,
-    resampled,
 )
 from hyperspy_stereo.registration.tilt_series import align_series, on_one_grid
 from hyperspy_stereo.warning_classes import AlignmentWarning
 
 MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification
 MAX_ROTATION_DEG = 3.0
+HOLDER_ROTATION_PER_TILT = 0.35  # of the image, where a double-tilt holder tilts about g
 MAX_RESIDUAL = 0.008  # across the parallax, as a fraction of the longer side
 PARTICLE_GRID_PX = 768  # larger images are reduced to this side before particles are sought
 
-ShiftFinder = Callable[[np.ndarray, np.ndarray, float], np.ndarray | None]
+# From this stereo angle on, a pair is posed by its lines: see `benchmarks lines tilted-pairs`.
+MIN_WIDE_ANGLE_DEG = 8.5
+MAX_AXIS_ERROR_DEG = 12.0  # between a given tilt axis and the one that the images show
+MIN_ANGLE_TO_ROWS_DEG = 7.0  # of a tilt axis that was found, below which its sense is unsure
+
+# Takes two images (2, H, W), their stereo angle and any known tilt axis in degrees.
+PoseFinder = Callable[[np.ndarray, float, float | None], LinePose | None]
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,11 +56,11 @@ def register_views(
     incidence: np.ndarray,
     tilt_axis: float | None,
     min_inliers: int,
-    find_shift: ShiftFinder | None = None,
+    find_pose: PoseFinder,
 ) -> RegisteredViews:
     """Register images (V, H, W) of `incidence` (V, 2); the arguments are those of ``align()``.
 
-    A pair that is refused is given to `find_shift`, with its tilts and their azimuth.
+    A pair with a wide angle, or without common features, is given to `find_pose`.
     """
     # Direction of the parallax, degrees: towards the first view from the farthest one.
     step = incidence[0] - incidence
@@ -72,13 +80,8 @@ def register_views(
     if (by_particles := _by_particles(images, tilts[:, 0] / 1000, tilt_axis)) is not None:
         stack, to_input, report = by_particles
     elif len(images) == 2:
-        try:
-            pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
-        except NoAgreementError:
-            shift = find_shift(images, tilts[:, 0] / 1000, tilt_axis or 0.0) if find_shift else None
-            if shift is None:
-                raise
-            pair = _shifted_pair(images, shift, tilt_axis)
+        angle = stereo_angle(incidence)
+        pair = _align_pair(images, angle, tilt_axis, min_inliers, find_pose)
         stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
         names = ["tilt_axis", "tilt_axis_known", "n_inliers", "n_matches", "residual"]
         names += ["parallax", "left_to_aligned", "right_to_aligned"]
@@ -101,17 +104,21 @@ def register_views(
             for view, matrix in enumerate(series.to_aligned)
         ]
     if not report["tilt_axis_known"]:
+        taken = f"{report['tilt_axis']:.0f} degrees" if report["tilt_axis"] else "vertical"
         warnings.warn(
-            "the images do not show the direction of the tilt axis; it is taken as vertical, "
+            f"the images do not show the direction of the tilt axis; it is taken as {taken}, "
             "and depths are wrong where it is not. Give it if you know it: "
             "align(tilt_axis=...).",
             AlignmentWarning,
             stacklevel=3,
         )
+    max_rotation = MAX_ROTATION_DEG
+    if len(images) == 2:
+        max_rotation = max(max_rotation, HOLDER_ROTATION_PER_TILT * stereo_angle(incidence))
     for view, other, matrix in moved:
         a, b = matrix[:, 0]
         scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
-        if abs(scale - 1) > MAX_SCALE_CHANGE or abs(turn) > MAX_ROTATION_DEG:
+        if abs(scale - 1) > MAX_SCALE_CHANGE or abs(turn) > max_rotation:
             doubts.append(
                 f"{view} was rotated by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
                 f"fit {other}. If magnification and scan rotation were the same for both, this "
@@ -125,24 +132,52 @@ def register_views(
     return RegisteredViews(stack, rotated.round(9), to_input, report)
 
 
-def _shifted_pair(images: np.ndarray, shift: np.ndarray, tilt_axis: float | None) -> Alignment:
-    """Return the alignment of two images by a shift, without any features."""
-    matrix = np.column_stack([np.eye(2), shift])
-    left, right = images.astype(np.float32)
-    to_aligned, shape = common_grid(matrix, tilt_axis or 0.0, left.shape)
-    return Alignment(
-        matrix_left_to_right=matrix,
-        tilt_axis=tilt_axis or 0.0,
-        tilt_axis_known=tilt_axis is not None,
-        n_inliers=0,
-        n_matches=0,
-        residual=np.nan,
-        parallax=np.nan,
-        left_to_aligned=to_aligned[0],
-        right_to_aligned=to_aligned[1],
-        left=resampled(left, to_aligned[0], shape),
-        right=resampled(right, to_aligned[1], shape),
-    )
+def _align_pair(
+    images: np.ndarray,
+    angle: float,
+    tilt_axis: float | None,
+    min_inliers: int,
+    find_pose: PoseFinder,
+) -> Alignment:
+    """Align two images by what suits their angle, and by the other way if that finds nothing."""
+    is_wide = angle >= MIN_WIDE_ANGLE_DEG
+    pose = find_pose(images, angle, tilt_axis) if is_wide else None
+    if pose is None or not pose.is_clear:
+        try:
+            return align_tilted(images[0], images[1], tilt_axis, min_inliers)
+        except NoAgreementError:
+            pose = pose if is_wide else find_pose(images, angle, tilt_axis)
+            if pose is None:
+                raise
+    if not is_wide:  # the peaks of the two faces merge
+        pose = pose._replace(shown_axis=None)
+    for doubt in _list_doubts(pose, tilt_axis is not None):
+        warnings.warn(doubt, AlignmentWarning, stacklevel=4)
+    return align_by_pose(images, pose, tilt_axis is not None)
+
+
+def _list_doubts(pose: LinePose, is_axis_given: bool) -> list[str]:
+    """Return what speaks against the pose of two images, each with its remedy."""
+    doubts = []
+    if not pose.is_clear:
+        doubts.append(
+            "The images were aligned by a few lines, which fit little better than by chance. Look "
+            "at plot_anaglyph() before you trust the depths."
+        )
+    if pose.shown_axis is None:
+        return doubts
+    if angle_between_axes(pose.shown_axis, pose.tilt_axis) > MAX_AXIS_ERROR_DEG:
+        doubts.append(
+            f"The images show a tilt axis at {pose.shown_axis:.0f} degrees, but the given "
+            f"{pose.tilt_axis:.0f} degrees are used. Check tilt_axis, or call align() without it."
+        )
+    if not is_axis_given and angle_between_axes(pose.tilt_axis, 90) < MIN_ANGLE_TO_ROWS_DEG:
+        doubts.append(
+            f"The tilt axis, at {pose.tilt_axis:.0f} degrees, runs nearly along the rows, so that "
+            "left and right hardly differ and the depths may be mirrored. Give tilt_axis, and "
+            "exchange the images if deep and shallow are exchanged."
+        )
+    return doubts
 
 
 def _by_particles(

@@ -240,6 +240,9 @@ class DislocationMap(ViewStack):
         already, and are traced as by ``reconstruct()`` of a scan. They are matched only if the map
         was edited, or `disparity_range` or `refine` is given.
 
+        The lines of a pair that was tilted by 13° or more are traced in space between the faces of
+        their foil, as by ``reconstruct_series``. All arguments apply to them too.
+
         Parameters
         ----------
         disparity_range : (float, float), optional
@@ -255,8 +258,8 @@ class DislocationMap(ViewStack):
         refine : {"auto", "joint", None}, default "auto"
             "joint": after matching, the depth of every line is fitted to all views at once, by
             the pattern along it that they share. None: depths as matched. "auto": "joint" for
-            pairs and for views of one exposure, None for series of tilts. Maps without
-            images are never refined.
+            pairs and for views of one exposure, None for series of tilts and for pairs that are
+            traced. Maps without images are never refined.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
 
@@ -322,6 +325,7 @@ class DislocationMap(ViewStack):
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         """Return the lines, and those of the last three settings that decided about them."""
         from hyperspy_stereo.lines.reconstruction import reconstruct_lines
+        from hyperspy_stereo.multiview.stereo_pair import suits_tracing, trace_pair
         from hyperspy_stereo.signals.steps.reconstructing import (
             detected_views,
             measure_face_distance,
@@ -334,7 +338,10 @@ class DislocationMap(ViewStack):
         probability = _probabilities(np.asarray(maps._views_array()))
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
-        lines = reconstruct_lines(views, disparity_range, min_confidence, min_length, refine, show)
+        tracer = trace_pair if suits_tracing(views.seen) else None
+        lines = reconstruct_lines(
+            views, disparity_range, min_confidence, min_length, refine, show, tracer
+        )
         warn_if_matched_flat(maps, lines)
         if views.images is not None and bears_text(self):
             is_blank = np.any([blank_margins(image) for image in views.images], axis=0)
@@ -342,6 +349,7 @@ class DislocationMap(ViewStack):
         return lines, {
             "disparity_range": disparity_range,
             "refine": refine,
+            "engine": "matcher" if tracer is None else "tracer",
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
             **measure_face_distance(views, lines.points[:, 2]),

@@ -211,13 +211,15 @@ class StereoPair(ViewStack):
         """Register images of a tilted specimen and rotate the tilt axis to the vertical.
 
         Views with five or more small round particles, such as gold beads, are registered by these.
-        Otherwise a similarity is found from SIFT features matched by RANSAC or, where these are
-        few, from the dark or bright lines that both views show. What is left over is parallax: it
-        is rotated into the rows, and the vertical disparity driven to zero. A data strip below the
-        images is cut off; scale bars and text are painted over. Of three tilts or more, the lines
-        of all are registered at once; views that are in position already stay as they are.
-        Two images that look unlike, as under different reflections, are shifted until their
-        dislocations can be lines in one foil; `n_inliers` is then 0.
+        Two images more than 8° apart are posed as views of dark or bright dislocations in one foil,
+        and the fine detail of its faces gives the tilt axis; `n_inliers` is then 0. Otherwise a
+        similarity is found from SIFT features matched by RANSAC or, where these are few, from the
+        lines that both views show; if that fails, a pair is posed by its dislocations at any angle.
+
+        What is left over is parallax: it is rotated into the rows, and the vertical disparity
+        driven to zero. A data strip below the images is cut off; scale bars and text are painted
+        over. Of three tilts or more, the lines of all are registered at once; views that are in
+        position already stay as they are.
 
         Parameters
         ----------
@@ -232,7 +234,8 @@ class StereoPair(ViewStack):
         Returns
         -------
         StereoPair
-            The views on a common grid, cropped to what all of them show.
+            The views on a common grid, cropped to what all of them show. A pair that was posed by
+            its dislocations keeps all of its common area, and has blank corners.
             ``metadata.Stereo.Alignment`` holds `tilt_axis` (degrees), `tilt_axis_known`,
             `residual` (px, across the parallax), of a series `moved` and `residual_along` (px,
             along it), and of a pair `matrix` (2 x 3: px of the left input -> px of the right),
@@ -257,7 +260,7 @@ class StereoPair(ViewStack):
         >>> pair.align(tilt_axis=0).metadata.Stereo.Alignment.matrix.round()[:, 2]
         array([-20.,   6.])
         """
-        from hyperspy_stereo.multiview.stereo_pair import shift_by_lines
+        from hyperspy_stereo.multiview.stereo_pair import pose_by_lines
         from hyperspy_stereo.registration.views import register_views
 
         log = WarningLog()
@@ -276,7 +279,7 @@ class StereoPair(ViewStack):
         if tilt_axis is not None:
             tilt_axis = checks.real_number(tilt_axis, "tilt_axis", "degrees")
         incidence, images = self.incidence, np.asarray(self._views_array())
-        registered = register_views(images, incidence, tilt_axis, min_inliers, shift_by_lines)
+        registered = register_views(images, incidence, tilt_axis, min_inliers, pose_by_lines)
         result = self._with_images(registered.images, registered.to_input)
         for key, value in registered.report.items():
             result.metadata.set_item(f"Stereo.Alignment.{key}", value)

@@ -406,7 +406,7 @@ class ReconstructionSteps:
             text = f"{made.n_views} views, stereo angle {made.stereo_angle:.2f}°"
             if found is None:
                 return f"{text}; nothing to register"
-            if found.has_item("n_inliers"):  # a series was registered in several steps
+            if found.get_item("n_inliers"):  # neither a series, nor a pair that its lines posed
                 text += f"; {found.n_inliers} of {found.n_matches} features agree"
             return f"{text}; {found.residual:.2f} px are left across the parallax"
         if step == "detect":

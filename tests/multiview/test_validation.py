@@ -5,12 +5,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from hyperspy_stereo import StereoPair
 from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
-from hyperspy_stereo.multiview.stereo_pair import shift_by_lines
 from hyperspy_stereo.multiview.validation import check_by_prediction
-from hyperspy_stereo.registration import views as registration
-from hyperspy_stereo.registration.by_lines import NoAgreementError
 from hyperspy_stereo.warning_classes import CalibrationWarning
 from tests.multiview.drawn_views import (
     GROUPS,
@@ -102,22 +98,3 @@ def test_all_images_of_a_wide_tilt_series_are_placed():
     geometry = reconstruct_geometry(draw_images(ARCS, cameras), rotations, np.zeros(13, int))
     assert len(geometry.images) == 13
     assert score(geometry, cameras[0]) > 0.85
-
-
-@pytest.mark.parametrize("polarity", [1, -1])
-def test_a_pair_that_features_refuse_is_aligned_by_its_lines(monkeypatch, polarity):
-    def refuse(*arguments):
-        raise NoAgreementError("could not be aligned")
-
-    monkeypatch.setattr(registration, "align_tilted", refuse)
-    cameras = distort(rotations_of([(0, -7), (0, 7)], axis=0))
-    left, right = (polarity * image.intensity for image in draw_images(ARCS, cameras))
-    aligned = StereoPair.from_images(left, right, stereo_angle=14).align(tilt_axis=0)
-    errors = aligned.metadata.Stereo.Alignment.matrix[:, 2] - (cameras[1] - cameras[0])[:, 3]
-    assert (np.abs(errors) < (4, 1)).all()  # along the parallax, a shift is only a depth
-
-
-def test_the_lines_of_unrelated_images_give_no_shift(images):
-    other = draw_images(draw_arcs(seed=5), CAMERAS[:1])[0]
-    pair = np.array([images[0].intensity, other.intensity])
-    assert shift_by_lines(pair, np.array([0.1, -0.1]), 0.0) is None

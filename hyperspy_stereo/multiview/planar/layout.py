@@ -21,10 +21,11 @@ from hyperspy_stereo.multiview.reconstruction import (
 )
 from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.multiview.slab import Slab
-from hyperspy_stereo.multiview.stereo_pair import NOMINAL_FIELD_NM, NOMINAL_MAX_PIXEL_NM
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.warning_classes import AlignmentWarning, CalibrationWarning
 
+NOMINAL_FIELD_NM = 1400.0  # of images without a pixel size
+NOMINAL_MAX_PIXEL_NM = 3.5
 NOMINAL_THICKNESS_PX = 2.0  # so that the inspector has a volume to draw in
 UNPLACED_GAP_PX = 100.0  # more than a line is followed, or counts as the neighbour of another
 

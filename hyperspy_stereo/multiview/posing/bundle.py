@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.multiview.adjustment import adjust_cameras, adjust_lines
 from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.posing.rays import FlatViews, Guess
+from hyperspy_stereo.multiview.posing.rays import AS_NOTED, FlatViews, Guess, Looseness
 from hyperspy_stereo.multiview.posing.shifts import search_shifts
 from hyperspy_stereo.multiview.posing.warps import fit_thickness, fit_warps
 from hyperspy_stereo.multiview.slab import Slab, fit_slab
@@ -61,10 +61,11 @@ def guess_poses(
     groups: np.ndarray,
     thicknesses: Sequence[float],
     anchors: np.ndarray | None = None,
+    looseness: Looseness = AS_NOTED,
 ) -> tuple[np.ndarray, Guess]:
     """Return the cameras and the guess that fit the rays of some views best."""
     field = field_size(views)
-    flat, starts = _search_coarsely(views, rotations, groups, thicknesses, anchors)
+    flat, starts = _search_coarsely(views, rotations, groups, thicknesses, anchors, looseness)
 
     def fit(guess: Guess) -> tuple[float, Guess]:
         return fit_warps(flat, fit_thickness(flat, guess))
@@ -72,7 +73,7 @@ def guess_poses(
     _, best = max(in_threads(fit, starts), key=lambda scored: scored[0])
     finest = max(field / FINE_CELLS, MIN_CELL_PX)
     while flat.cell > MIN_REFINEMENT * finest:
-        flat = FlatViews(views, rotations, groups, max(flat.cell / 2, finest))
+        flat = FlatViews(views, rotations, groups, max(flat.cell / 2, finest), None, looseness)
         _, best = fit(best)
     return flat.cameras_of(best), best
 
@@ -82,6 +83,7 @@ def measure_distinction(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
+    looseness: Looseness = AS_NOTED,
 ) -> float:
     """Return how many times better two views fit than by chance.
 
@@ -90,11 +92,23 @@ def measure_distinction(
     first, second = views
     arrays = second.image, second.probability, second.is_valid
     image, probability, is_valid = (array[::-1, ::-1] for array in arrays)
-    scores = []
-    for partner in (second, LineView(image, probability, is_valid, second.corner)):
-        flat, guesses = _search_coarsely([first, partner], rotations, groups, thicknesses)
-        scores.append(max(fit_warps(flat, guess)[0] for guess in guesses))
-    return scores[0] / (max(scores[1], 0) + CHANCE_SCORE)
+    score, by_chance = (
+        score_rotations([first, partner], rotations, groups, thicknesses, looseness)
+        for partner in (second, LineView(image, probability, is_valid, second.corner))
+    )
+    return score / (max(by_chance, 0) + CHANCE_SCORE)
+
+
+def score_rotations(
+    views: Sequence[LineView],
+    rotations: np.ndarray,
+    groups: np.ndarray,
+    thicknesses: Sequence[float],
+    looseness: Looseness = AS_NOTED,
+) -> float:
+    """Return the log odds against chance of the best coarse poses near some rotations."""
+    flat, guesses = _search_coarsely(views, rotations, groups, thicknesses, None, looseness)
+    return max(fit_warps(flat, guess)[0] for guess in guesses)
 
 
 def count_sampled_curves(views: Sequence[LineView]) -> int:
@@ -117,7 +131,8 @@ def _search_coarsely(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
-    anchors: np.ndarray | None = None,
+    anchors: np.ndarray | None,
+    looseness: Looseness,
 ) -> tuple[FlatViews, list[Guess]]:
     field = field_size(views)
     cell = max(field / COARSE_CELLS, MIN_CELL_PX)
@@ -126,7 +141,7 @@ def _search_coarsely(
         cell = SMALL_FIELD_CELL_PX
         effort = SMALL_FIELD_EFFORT
         thicknesses = [factor * min(thicknesses) for factor in SMALL_FIELD_THICKNESS_FACTORS]
-    flat = FlatViews(views, rotations, groups, cell, anchors)
+    flat = FlatViews(views, rotations, groups, cell, anchors, looseness)
     possible = np.unique(np.minimum(thicknesses, MAX_THICKNESS_PER_FIELD * field))
     return flat, search_shifts(flat, possible.tolist(), effort)[: effort * N_GUESSES]
 
@@ -143,12 +158,24 @@ def pose_bundle(
     It stays near the `anchors` (S, 2), which are about the same point of the foil in each view.
     """
     cameras, guess = guess_poses(views, rotations, groups, thicknesses, anchors)
+    return adjust_guess(views, rotations, groups, cameras, guess)
+
+
+def adjust_guess(
+    views: Sequence[LineView],
+    rotations: np.ndarray | None,
+    groups: np.ndarray,
+    cameras: np.ndarray,
+    guess: Guess,
+) -> Bundle:
+    """Lift the long curves under a guess. With noted `rotations`, its cameras are fitted too."""
     faces = guess.faces.widened(max(FACE_MARGIN_PX, FACE_MARGIN_FRACTION * guess.thickness))
     evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
     curves = [view.curves[: count_sampled_curves(views)] for view in views]
     lines = lift_curves(curves, evidence, faces, clear_rank(evidence))
-    lines, cameras = adjust_cameras(
-        lines, views, cameras, groups, rotations, ADJUSTMENT_TOLERANCES_PX
-    )
+    if rotations is not None:
+        lines, cameras = adjust_cameras(
+            lines, views, cameras, groups, rotations, ADJUSTMENT_TOLERANCES_PX
+        )
     lines = adjust_lines(lines, views, cameras, groups)
     return Bundle(cameras, fit_slab(Polylines(lines).points, guess.faces), lines)

@@ -11,18 +11,20 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import product
+from typing import NamedTuple
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.multiview.cameras import (
+    ROTATION_SIGMA_RAD,
     back_project,
     project,
     stereo_angles,
     unshifted_cameras,
 )
-from hyperspy_stereo.multiview.slab import Slab
+from hyperspy_stereo.multiview.slab import INCLINATION_SIGMA, Slab
 from hyperspy_stereo.multiview.views.crests import angles_of
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.threads import in_threads
@@ -73,6 +75,34 @@ class Guess:
         return Slab.between(-self.thickness / 2, self.thickness / 2, self.slope)
 
 
+class Looseness(NamedTuple):
+    """How far poses may be from their notes: standard deviations of two things that differ most.
+
+    These are the `inclination` of the foil as a slope, and the `rotation` of a view in rad.
+    """
+
+    inclination: float = INCLINATION_SIGMA
+    rotation: float = ROTATION_SIGMA_RAD
+
+    def list_starts(self, n_views: int, first: int, thickness: float) -> list[Guess]:
+        """Return guesses of one view, from which a fit reaches all poses that are likely."""
+        slopes = np.zeros((1, 2))
+        if self.inclination > INCLINATION_SIGMA:
+            slopes = self.inclination * np.vstack([slopes, np.eye(2), -np.eye(2)])
+        angles = [0.0]
+        if self.rotation > ROTATION_SIGMA_RAD:
+            angles += [-2 * self.rotation, 2 * self.rotation]
+        starts = []
+        for slope, angle in product(slopes, angles):
+            warps = np.tile([[0, -angle / 2, 0], [angle / 2, 0, 0]], (n_views, 1, 1))
+            warps[first] *= -1
+            starts.append(Guess(warps, (first,), thickness, slope))
+        return starts
+
+
+AS_NOTED = Looseness()
+
+
 class FlatViews:
     """Flattened views on a grid of square cells, and a sample of their rays.
 
@@ -97,8 +127,10 @@ class FlatViews:
         groups: np.ndarray,
         cell: float,
         anchors: np.ndarray | None = None,
+        looseness: Looseness = AS_NOTED,
     ) -> None:
         self.cell = cell
+        self.looseness = looseness
         self._centred = unshifted_cameras(rotations)
         self._centred[:, :, 3] = [view.size / 2 for view in views]
         self.rough_shifts = None

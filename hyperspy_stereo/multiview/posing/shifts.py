@@ -32,8 +32,9 @@ def search_shifts(flat: FlatViews, thicknesses: Sequence[float], effort: int) ->
     partners = np.argmax(flat.visibility * (n_rays + 1) ** 0.1, axis=1)
     pairs = sorted({tuple(sorted(pair)) for pair in enumerate(partners.tolist())})
     jobs = [
-        (Guess(np.zeros((n_views, 2, 3)), (first,), thickness, np.zeros(2)), second)
+        (start, second)
         for (first, second), thickness in product(pairs, thicknesses)
+        for start in flat.looseness.list_starts(n_views, first, thickness)
     ]
     guesses = search.extend_all(jobs, N_PAIR_PEAKS)
     for _ in range(n_views - 2):

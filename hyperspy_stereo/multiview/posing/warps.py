@@ -7,20 +7,12 @@ from dataclasses import replace
 import numpy as np
 from scipy.optimize import minimize
 
-from hyperspy_stereo.multiview.cameras import MAGNIFICATION_SIGMA, ROTATION_SIGMA_RAD, SHEAR_SIGMA
+from hyperspy_stereo.multiview.cameras import MAGNIFICATION_SIGMA, SHEAR_SIGMA
 from hyperspy_stereo.multiview.posing.rays import FlatViews, Guess
-from hyperspy_stereo.multiview.slab import INCLINATION_SIGMA
 
 FLAT_SHEAR_SIGMA = 2 * SHEAR_SIGMA  # errors of the tilt add to it
-# Each row takes the four linear terms of a warp to a distortion in units of its sigma.
-TO_SIGMAS = np.array(
-    [
-        np.divide([1, 0, 0, 1], 2 * MAGNIFICATION_SIGMA),
-        np.divide([0, 1, -1, 0], 2 * ROTATION_SIGMA_RAD),
-        np.divide([1, 0, 0, -1], 2 * FLAT_SHEAR_SIGMA),
-        np.divide([0, 1, 1, 0], 2 * FLAT_SHEAR_SIGMA),
-    ]
-)
+# The rows take the four linear terms of a warp to its magnification, rotation and two shears.
+TO_DISTORTIONS = np.array([[1, 0, 0, 1], [0, 1, -1, 0], [1, 0, 0, -1], [0, 1, 1, 0]]) / 2
 MAX_EVALUATIONS = 12
 SEARCHED_THICKNESSES = 2.5  # range of the depths in which the faces are sought
 OUTLIER_LIKELIHOOD = 0.3  # of a ray that has no depth between the faces
@@ -29,6 +21,9 @@ MAX_DEPTH_BINS = 30
 
 def fit_warps(flat: FlatViews, guess: Guess) -> tuple[float, Guess]:
     """Return the best guess near a start, after its score less the cost of its distortions."""
+    inclination_sigma, rotation_sigma = flat.looseness
+    sigmas = np.array([MAGNIFICATION_SIGMA, rotation_sigma, FLAT_SHEAR_SIGMA, FLAT_SHEAR_SIGMA])
+    to_sigmas = TO_DISTORTIONS / sigmas[:, None]
     # A unit of each unknown moves the rays by about a cell.
     lever = flat.radius * flat.cell / 2
     warp_units = flat.cell / np.array([lever, lever, 1])
@@ -46,10 +41,10 @@ def fit_warps(flat: FlatViews, guess: Guess) -> tuple[float, Guess]:
         by_warps = (by_transfer.sum(axis=1) - by_transfer.sum(axis=0)) / flat.cell
         by_slope = np.einsum("sij,si->j", by_warps[..., :2], flat.parallax)
 
-        distortions = moved.warps[..., :2].reshape(-1, 4) @ TO_SIGMAS.T
-        inclination = moved.slope / INCLINATION_SIGMA
-        by_warps[..., :2] += (distortions @ TO_SIGMAS).reshape(-1, 2, 2)
-        by_slope += inclination / INCLINATION_SIGMA
+        distortions = moved.warps[..., :2].reshape(-1, 4) @ to_sigmas.T
+        inclination = moved.slope / inclination_sigma
+        by_warps[..., :2] += (distortions @ to_sigmas).reshape(-1, 2, 2)
+        by_slope += inclination / inclination_sigma
         value = (np.sum(distortions**2) + np.sum(inclination**2)) / 2 - score
         return value, np.append(slope_unit * by_slope, warp_units * by_warps)
 

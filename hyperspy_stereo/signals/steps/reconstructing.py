@@ -27,7 +27,7 @@ def checked_settings(disparity_range: object, refine: object) -> tuple[float, fl
     if refine is not None and str(refine) not in ("auto", "joint"):
         raise ValueError(
             'refine must be "joint" (lines are fitted to all views at once), None (depths as '
-            f'matched) or "auto" ("joint" but for series of tilts), got {refine!r}.'
+            f'matched) or "auto" ("joint" but for wide or many tilts), got {refine!r}.'
         )
     if disparity_range is None:
         return None

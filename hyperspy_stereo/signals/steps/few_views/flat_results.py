@@ -22,6 +22,7 @@ HARDLY_BETTER = "The depths may be hardly better than those of a flat network"
 MIN_ESTIMATED_RECALL = 0.57
 # Of matched lines: the depth that the middle 80 % of the points span, in their median sigmas.
 MIN_SPAN_SIGMAS = 6.0
+MIN_INCLINED_SPAN_SIGMAS = 4.0  # the same about their best plane
 PRECISE_DISPARITY_PX = 0.15  # with a smaller sigma, lines at one depth are a finding
 MANY_SEGMENTS = 16
 
@@ -41,10 +42,17 @@ def warn_if_matched_flat(maps: ViewStack, lines: DislocationNetwork) -> None:
     """Warn if the depths of matched lines differ by little more than their errors."""
     if lines.n_lines == 0:
         return
-    span = np.ptp(np.quantile(lines.points[:, 2], [0.1, 0.9]))
+    depths = lines.points[:, 2]
+    span = np.ptp(np.quantile(depths, [0.1, 0.9]))
     sigma = np.median(lines.sigma)
+    is_flat = span < MIN_SPAN_SIGMAS * sigma
+    if maps.geometry == "tilt" and not is_flat:  # the foil may be inclined
+        plane = np.column_stack([lines.points[:, :2], np.ones(len(depths))])
+        from_plane = depths - plane @ np.linalg.lstsq(plane, depths, rcond=None)[0]
+        span = np.ptp(np.quantile(from_plane, [0.1, 0.9]))
+        is_flat = span < MIN_INCLINED_SPAN_SIGMAS * sigma
     sigma_px = sigma / lines.pixel_size * abs(lines.view_geometry.disparity_per_depth)
-    if span >= MIN_SPAN_SIGMAS * sigma or sigma_px < PRECISE_DISPARITY_PX:
+    if not is_flat or sigma_px < PRECISE_DISPARITY_PX:
         return
     if maps.geometry == "tilt":
         remedy = "Unless the lines do lie in one layer, tilt further, or record finer pixels."
