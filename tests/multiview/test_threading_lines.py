@@ -27,11 +27,13 @@ def test_the_direction_of_the_lines_decides_and_not_the_material(name, direction
     assert are_threading(network) == is_threading
 
 
-def test_a_class_keeps_its_probability_and_a_bundle_gets_no_vector():
+def test_a_class_keeps_its_probability_and_a_screw_needs_its_extinction():
     classes = np.array(["<a>", "<a>", "<a>", "<c>"])
-    probability = np.array([[0.9, 0, 0, 0.05], [0, 0, 0, 0.9], [0, 0, 0, 0.9]])
-    verdicts = np.full((3, 4), Verdict.VISIBLE)
-    verdicts[2, :2] = Verdict.OVERLAPPED
-    edge, screw, bundle = pool_classes(probability, classes, verdicts)
-    np.testing.assert_allclose(edge, [0.3, 0.3, 0.3, 0.05])
-    assert bundle[3] < MIN_PROBABILITY < screw[3]
+    g_dot_b = np.array([[0, 0, 0, 2], [2, 1, 1, 0]])  # of 0002 and 11-20
+    probability = np.array([[0.9, 0, 0, 0], *[[0, 0, 0, 0.9]] * 3])
+    shown, extinct = Verdict.VISIBLE, Verdict.INVISIBLE
+    verdicts = [(extinct, shown), (shown, extinct), (shown, shown), (shown, Verdict.OVERLAPPED)]
+    edge, screw, mixed, bundle = pool_classes(probability, classes, np.array(verdicts), g_dot_b)
+    np.testing.assert_allclose(edge, [0.3, 0.3, 0.3, 0])
+    assert max(mixed[3], bundle[3]) < MIN_PROBABILITY < screw[3]
+    assert mixed.sum() == pytest.approx(0.9)

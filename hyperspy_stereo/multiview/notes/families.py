@@ -64,11 +64,10 @@ def object_to_indices(
     if (errors <= MAX_CONFIRMING_ERROR_DEG).all():
         return None
     if (errors >= MIN_REFUTING_ERROR_DEG).any():
-        pair = np.unravel_index(np.nanargmax(errors), errors.shape)
-        first, second = (notes.names[index] for index in pair)
+        first, second = divmod(int(np.nanargmax(errors)), len(notes))
         cause = (
-            f"the angle between the arrows of {first} and {second} differs by "
-            f"{np.nanmax(errors):.0f}° from that between their reflections"
+            f"the angle between the arrows of {notes.names[first]} and {notes.names[second]} "
+            f"differs by {np.nanmax(errors):.0f}° from that between their reflections"
         )
         # If no equivalent reflections fit either, the arrows themselves may be wrong.
         remaining_error = np.nanmax(_compare_arrows(notes, families, crystal))
@@ -131,7 +130,7 @@ def _show_other_lines(first: np.ndarray, second: np.ndarray) -> bool:
     """
     n_tested = np.count_nonzero((first * second != 0) & (np.maximum(first, second) > 0))
     n_own = [np.count_nonzero(first - second == difference) for difference in (2, -2)]
-    return min(n_own) >= MIN_OWN_LINES and sum(n_own) >= MIN_DIFFERING_FRACTION * n_tested
+    return bool(min(n_own) >= MIN_OWN_LINES and sum(n_own) >= MIN_DIFFERING_FRACTION * n_tested)
 
 
 def _has_other_indexing(g: np.ndarray, families: list[np.ndarray], crystal: Crystal) -> bool:

@@ -260,7 +260,9 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
     if is_by_geometry(network) and are_threading(network):
         assert network.crystal_frame is not None
         classes = name_classes(series.candidates, network.crystal_frame)
-        of_lines = pool_classes(of_lines, classes, judgement.verdicts)
+        has_g = series.reflections.any(axis=1)
+        g_dot_b = series.reflections[has_g] @ series.candidates.T
+        of_lines = pool_classes(of_lines, classes, judgement.verdicts[:, has_g], g_dot_b)
         network.note(Series=series_record(network) | {"are_lines_threading": True})
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)

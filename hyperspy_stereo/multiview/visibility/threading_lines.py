@@ -14,12 +14,14 @@ import numpy as np
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import series_entry
-from hyperspy_stereo.lines.series.verdicts import Verdict
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, MIN_VISIBLE_G_DOT_B, SHOWN, Verdict
 from hyperspy_stereo.multiview.polylines import normalise
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 MAX_THREADING_ANGLE_DEG = 35.0  # between a line and the c axis
 MIN_THREADING_FRACTION = 0.5  # of the length of all lines with depths
+MAX_OVERLAPPED_FRACTION = 1 / 3  # of the images of a line that is confirmed as <c>
+DOUBTED_FRACTION = 0.5  # of the probability of <c>, that an unconfirmed line hands to the others
 
 
 def are_threading(network: DislocationNetwork) -> bool:
@@ -36,17 +38,29 @@ def are_threading(network: DislocationNetwork) -> bool:
     return bool(lengths @ is_threading > MIN_THREADING_FRACTION * lengths.sum())
 
 
-def pool_classes(probability: np.ndarray, classes: np.ndarray, verdicts: np.ndarray) -> np.ndarray:
+def pool_classes(
+    probability: np.ndarray, classes: np.ndarray, verdicts: np.ndarray, g_dot_b: np.ndarray
+) -> np.ndarray:
     """Return probabilities (L, K) that are equal within each of the `classes` (K,).
 
-    The class <c> has only one ±b. So that this is not given to a bundle, the probabilities of a
-    line also fall with the fraction of its `verdicts` (L, S) that are overlapped.
+    The class <c> has only one ±b, and its contrast is much like that of <c+a>. So it keeps its
+    probability only where the `verdicts` (L, S) confirm its `g_dot_b` (S, K).
     """
     is_alike = classes[:, None] == classes
-    pooled = probability @ is_alike / is_alike.sum(axis=0)
-    n_in_view = np.count_nonzero(verdicts != Verdict.OUTSIDE, axis=1)
-    n_overlapped = np.count_nonzero(verdicts == Verdict.OVERLAPPED, axis=1)
-    return pooled * (1 - n_overlapped / n_in_view.clip(1))[:, None]
+    n_alike = is_alike.sum(axis=0)
+    pooled = probability @ is_alike / n_alike
+
+    is_shown = np.isin(verdicts, SHOWN)
+    is_extinct = np.isin(verdicts, EXTINCT)
+    should_show = np.abs(g_dot_b) > MIN_VISIBLE_G_DOT_B
+    is_contradicted = (is_shown @ ~should_show) | (is_extinct @ should_show)
+    is_tested = is_shown.any(axis=1) & is_extinct.any(axis=1)
+    is_tested &= np.mean(verdicts == Verdict.OVERLAPPED, axis=1) <= MAX_OVERLAPPED_FRACTION
+    has_rivals = n_alike > 2  # besides the opposite vector
+    is_doubted = ~has_rivals & (is_contradicted | ~is_tested[:, None])
+    withdrawn = DOUBTED_FRACTION * pooled * is_doubted
+    to_others = has_rivals / max(has_rivals.sum(), 1)
+    return pooled - withdrawn + np.outer(withdrawn.sum(axis=1), to_others)
 
 
 def warn_of_threading_lines(network: DislocationNetwork) -> None:
