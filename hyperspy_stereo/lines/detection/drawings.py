@@ -14,6 +14,7 @@ from hyperspy_stereo.image.burnt_in import (
 )
 from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.image.tiles import unbinned
+from hyperspy_stereo.lines.detection.lettering import find_lettering
 
 MIN_SAMPLE_SIDE_PX = 640  # of the sample in which drawings are sought; they grow with an image
 MAX_BAR_FRACTION = 0.1  # of an image; more is an even background
@@ -36,6 +37,8 @@ def find_drawings(
     in_sample = _find_plain_areas(image[sample], None if other is None else _finite(other[sample]))
     if in_sample.any():
         is_drawn |= unbinned(widened(in_sample), stride, image.shape) if stride > 1 else in_sample
+    rows = picture_rows(is_drawn)
+    is_drawn[rows] |= find_lettering(image[rows], device)
     if not is_drawn.any():
         return is_drawn
     return ndimage.minimum_filter(ndimage.maximum_filter(is_drawn, MIN_GAP_PX), MIN_GAP_PX)

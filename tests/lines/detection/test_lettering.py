@@ -1,0 +1,76 @@
+"""What was drawn into an image is no dislocation, and a result says what it has removed."""
+
+import numpy as np
+import pytest
+from PIL import Image, ImageDraw
+from scipy import ndimage
+
+from hyperspy_stereo import Micrograph, load
+from hyperspy_stereo.lines.detection.drawings import find_drawings
+from hyperspy_stereo.lines.detection.view_maps import Removed
+
+SIDE = 160
+
+
+def foil(contrast=-50):
+    y, x = np.mgrid[:SIDE, :SIDE]
+    line = np.exp(-((x - 125 - 10 * np.sin(y / 17)) ** 2) / 6)
+    return 130 + contrast * line + np.random.default_rng(0).normal(0, 5, x.shape)
+
+
+def drawings():
+    """A label, an arrow, a frame, and a scale bar with its length."""
+    layer = Image.new("L", (SIDE, SIDE))
+    pen = ImageDraw.Draw(layer)
+    pen.text((8, 6), "g = 220", 255, font_size=18)
+    pen.line((15, 65, 62, 45), 255, 2)
+    pen.polygon([(72, 41), (57, 41), (62, 53)], 255)
+    pen.rectangle((20, 78, 75, 108), None, 255, 2)
+    pen.text((20, 124), "200 nm", 255, font_size=15)
+    pen.rectangle((18, 144, 78, 148), 255)
+    return np.array(layer) / 255
+
+
+def lettered(ink):
+    return foil() + drawings() * (ink - foil())
+
+
+@pytest.mark.parametrize("ink", [0, 255])
+def test_drawings_of_either_colour_are_masked_and_the_line_is_not(ink):
+    is_drawn = find_drawings(lettered(ink))
+    assert is_drawn[drawings() > 0.5].mean() > 0.95
+    assert not is_drawn[:, 105:].any()
+    np.testing.assert_array_equal(find_drawings(255 - lettered(ink)), is_drawn)
+
+
+@pytest.mark.parametrize("contrast", [-120, -20, 120])
+def test_a_plain_foil_has_no_drawings(contrast):
+    assert not find_drawings(foil(contrast)).any()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_lazy", [False, True])
+def test_drawings_add_neither_length_nor_area(is_lazy):
+    image = Micrograph(lettered(0))
+    maps = (image.as_lazy() if is_lazy else image).detect_dislocations()
+    assert not maps.mask()[0, :, :105].any()
+    lines = maps.measure()
+    assert SIDE < lines.total_length < 1.2 * SIDE
+    assert lines.area == np.sum(maps.attached("removed") != Removed.DRAWING) < 0.9 * SIDE**2
+
+
+@pytest.mark.slow
+def test_removed_lines_are_measured_shown_and_saved(tmp_path):
+    y, x = np.mgrid[:SIDE, :SIDE]
+    trace = np.exp(-((y - 0.2 * x - 60) ** 2) / 3)
+    image = ndimage.gaussian_filter(foil(), 0.5) - 25 * trace
+    maps = Micrograph(image).detect_dislocations()
+    lines = maps.measure()
+    assert lines.removed_length > 0.5 * SIDE
+    assert "removed as artefacts" in repr(lines)
+    assert not (maps.mask() & (maps.attached("removed") == Removed.LOOK_ALIKE)).any()
+    assert len(maps.plot_overlay().images) == len(maps.plot_overlay(look_alikes=None).images) + 1
+
+    maps.isig[:100].save(tmp_path / "maps.hspy")
+    saved = load(tmp_path / "maps.hspy").attached("removed")
+    np.testing.assert_array_equal(saved, maps.attached("removed")[..., :100])
