@@ -23,6 +23,7 @@ MAX_TRIAL_IMAGES = 6
 MIN_TRIAL_PROBABILITY = 0.7
 MIN_PIXEL_NM = 1.7  # a finer one resolves partials and beads, and breaks their line
 MIN_LOOP_PIXEL_NM = 1.2  # the same where the lines need not be matched in depth
+MIN_REFINEMENT = 1.4  # of the pixel; widths differ by less where both trials resolve the lines
 COARSENING = 1.3
 MIN_COARSE_GAIN = 1.25  # of the detected length, for which the coarser pixel is taken
 MAX_ENLARGEMENT = 2.0
@@ -72,10 +73,11 @@ def choose_pixel_size(
     # Where a trial is too coarse for the lines, the detector joins small loops to wide chains, and
     # the width is that of the chains. It is measured again in the given pixels.
     unbinned = max(MAX_ENLARGEMENT * finest, MIN_LOOP_PIXEL_NM, sides.max() / LARGE_SIDE_PX)
-    if resolves_loops and wanted > unbinned:
+    if resolves_loops and wanted > MIN_REFINEMENT * unbinned:
         widths = in_threads(partial(measure_width, pixel_size=unbinned), chosen)
         if np.isfinite(widths).any():
-            wanted = np.clip(np.nanmedian(widths) / LINE_WIDTH_PX, unbinned, wanted)
+            refined = max(float(np.nanmedian(widths)) / LINE_WIDTH_PX, unbinned)
+            wanted = refined if wanted > MIN_REFINEMENT * refined else wanted
 
     def measure_length(index: int, pixel_size: float) -> float:
         _, probability, _ = _detect(images[index], middle_of(index, wanted), pixel_size, device)
