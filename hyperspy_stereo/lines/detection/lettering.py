@@ -23,6 +23,7 @@ MIN_INK_FRACTION = 0.06  # of the pixels of a drawing
 MIN_COVERED_FRACTION = 0.3  # of a stroke of ink, from which all of it belongs to a drawing
 MIN_PROBABILITY = 0.5
 MIN_SURE_PROBABILITY = 0.8
+MIN_CERTAIN_PROBABILITY = 0.95  # an image in which no drawing reaches this has none
 MIN_SURE_PX = 20  # in one drawing
 MIN_SURE_FRACTION = 0.15  # of its pixels
 MARGIN_PX = 1  # around the ink, in the reduced image
@@ -73,7 +74,10 @@ def _keep_sure_drawings(probability: np.ndarray, is_ink: np.ndarray) -> np.ndarr
     n_sure = np.bincount(labels[probability > MIN_SURE_PROBABILITY], minlength=n_drawings + 1)
     n_inked = np.bincount(labels[is_ink], minlength=n_drawings + 1)
     is_sure = (n_sure >= MIN_SURE_PX) & (n_sure >= MIN_SURE_FRACTION * sizes)
-    return (is_sure & (n_inked >= MIN_INK_FRACTION * sizes))[labels]
+    is_drawn = (is_sure & (n_inked >= MIN_INK_FRACTION * sizes))[labels]
+    # Saturated lines look a little like lettering, but a lettered image has some beyond doubt.
+    n_certain = np.count_nonzero(probability[is_drawn] > MIN_CERTAIN_PROBABILITY)
+    return is_drawn & (n_certain >= MIN_SURE_PX)
 
 
 def _complete_strokes(is_drawn: np.ndarray, is_ink: np.ndarray) -> np.ndarray:

@@ -6,6 +6,7 @@ from PIL import Image, ImageDraw
 from scipy import ndimage
 
 from hyperspy_stereo import Micrograph, load
+from hyperspy_stereo.lines.detection import lettering
 from hyperspy_stereo.lines.detection.drawings import find_drawings
 from hyperspy_stereo.lines.detection.view_maps import Removed
 
@@ -46,6 +47,15 @@ def test_drawings_of_either_colour_are_masked_and_the_line_is_not(ink):
 @pytest.mark.parametrize("contrast", [-120, -20, 120])
 def test_a_plain_foil_has_no_drawings(contrast):
     assert not find_drawings(foil(contrast)).any()
+
+
+@pytest.mark.parametrize(("label_probability", "is_masked"), [(0.0, False), (0.99, True)])
+def test_a_likely_drawing_counts_only_beside_a_certain_one(label_probability, is_masked):
+    probability = np.zeros((40, 40))
+    probability[5:15, 5:15] = 0.85
+    probability[25:35, 25:35] = label_probability
+    is_drawn = lettering._keep_sure_drawings(probability, probability > 0)
+    assert is_drawn[10, 10] == is_masked
 
 
 @pytest.mark.slow
