@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
 from scipy import ndimage
 
 from hyperspy_stereo.image.ridges import MAD
@@ -58,11 +59,24 @@ def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:
     good = (~left).astype(float)
     clean = np.where(left, 0.0, image)
     reach = 0.7
-    while left.any():
-        weight = ndimage.gaussian_filter(good, reach, mode="constant")
-        mean = ndimage.gaussian_filter(clean, reach, mode="constant") / np.maximum(weight, 1e-300)
-        near = left & (weight > 0.05)
-        image[near] = mean[near]
-        left = left & ~near
+    rows, columns = np.nonzero(left)
+    while len(rows) and reach < max(image.shape):
+        weight, total = (_blur_at(each, reach, rows, columns) for each in (good, clean))
+        is_near = weight > 0.05
+        image[rows[is_near], columns[is_near]] = total[is_near] / weight[is_near]
+        rows, columns = rows[~is_near], columns[~is_near]
         reach *= 1.6
+    image[rows, columns] = clean.sum() / good.sum()  # the good pixels are few at any distance
     return image
+
+
+def _blur_at(image: np.ndarray, sigma: float, rows: np.ndarray, columns: np.ndarray) -> np.ndarray:
+    """Return some pixels of an image after a Gaussian blur; a few are blurred by themselves."""
+    radius = int(4 * sigma + 0.5)  # as SciPy truncates it
+    offsets = np.arange(-radius, radius + 1)
+    if len(rows) * len(offsets) > image.size / 4:
+        return ndimage.gaussian_filter(image, sigma, mode="constant")[rows, columns]
+    kernel = np.exp(-0.5 * (offsets / sigma) ** 2)
+    kernel /= kernel.sum()
+    windows = sliding_window_view(np.pad(image, radius), (len(offsets), len(offsets)))
+    return windows[rows, columns] @ kernel @ kernel
