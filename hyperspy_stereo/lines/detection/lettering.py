@@ -28,6 +28,9 @@ MIN_SURE_PX = 20  # in one drawing
 MIN_SURE_FRACTION = 0.15  # of its pixels
 MARGIN_PX = 1  # around the ink, in the reduced image
 MIN_NOISY_FRACTION = 0.2  # of neighbouring pixels that differ; with fewer, all is a drawing
+# Of the range of grey: noise that this quantile of the specimen does not reach is none.
+MIN_NOISE, NOISE_QUANTILE = 0.001, 0.7
+MAX_DRAWN_FRACTION = 0.4  # of an image; more are lines that look drawn
 
 
 def find_lettering(image: np.ndarray, device: str | None = None) -> np.ndarray:
@@ -41,7 +44,15 @@ def find_lettering(image: np.ndarray, device: str | None = None) -> np.ndarray:
     is_drawn = _keep_sure_drawings(_detect_drawings(reduced, device), ink > MIN_INK_LEVEL)
     is_drawn = _complete_strokes(is_drawn, ink > MIN_STROKE_LEVEL)
     is_drawn = ndimage.maximum_filter(is_drawn, 2 * MARGIN_PX + 1)
+    if is_drawn.mean() > MAX_DRAWN_FRACTION or not _has_noise(reduced, ~is_drawn):
+        return np.zeros(image.shape, bool)
     return resized(is_drawn.astype(np.float32), _scale_shape(image.shape, 1.0)) > 0.5
+
+
+def _has_noise(image: np.ndarray, is_specimen: np.ndarray) -> bool:
+    """Return whether a specimen has noise; without any, its lines cannot be told from ink."""
+    finest_detail = np.diff(np.diff(image, 2, axis=0), 2, axis=1)[is_specimen[1:-1, 1:-1]]
+    return bool(np.quantile(np.abs(finest_detail), NOISE_QUANTILE) > MIN_NOISE * np.ptp(image))
 
 
 def _measure_ink(image: np.ndarray) -> np.ndarray:

@@ -49,6 +49,13 @@ def test_a_plain_foil_has_no_drawings(contrast):
     assert not find_drawings(foil(contrast)).any()
 
 
+@pytest.mark.parametrize("smoothness", [6, 16])
+def test_lines_without_any_noise_are_no_drawings(smoothness):
+    field = ndimage.gaussian_filter(np.random.default_rng(0).normal(size=(96, 96)), smoothness)
+    distance = np.abs(field - np.median(field)) / np.hypot(*np.gradient(field))
+    assert not find_drawings(1 - 0.4 * np.exp(-(distance**2))).any()
+
+
 @pytest.mark.parametrize(("label_probability", "is_masked"), [(0.0, False), (0.99, True)])
 def test_a_likely_drawing_counts_only_beside_a_certain_one(label_probability, is_masked):
     probability = np.zeros((40, 40))
