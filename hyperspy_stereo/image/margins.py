@@ -13,6 +13,7 @@ MIN_CONVEXITY = 0.85  # area of the picture over that between its outermost pixe
 # The edge of a picture is a step, whereas a particle fades into an empty background.
 # Least contrast at the edge over the median one, and the same for what is surrounded on all sides.
 MIN_EDGE_CONTRAST, MIN_ISLAND_EDGE_CONTRAST = 0.5, 0.85
+MIN_EDGE_STEP = 0.02  # of strong contrast; lines without noise fade into their background by less
 EDGE_PX = 2  # over which interpolation mixes margin and picture
 
 
@@ -74,5 +75,7 @@ def _surrounds_a_picture(image: np.ndarray, margin: np.ndarray, fill: float) -> 
     is_drawing = low == high
     min_contrast = MIN_ISLAND_EDGE_CONTRAST if _rim(margin).all() else MIN_EDGE_CONTRAST
     # Half of the edge may be the interpolated pixels.
-    is_step = np.nanquantile(edge_contrast, 0.75) >= min_contrast * median
+    is_step = np.nanquantile(edge_contrast, 0.75) >= max(
+        min_contrast * median, MIN_EDGE_STEP * high
+    )
     return bool(is_step and not is_drawing)
