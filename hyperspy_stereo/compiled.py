@@ -15,6 +15,10 @@ import numba
 import numpy as np
 from numba.extending import register_jitable
 
+from hyperspy_stereo.kernel_cache import tolerate_faults
+
+tolerate_faults()
+
 _PREFIX = f"{__package__}."
 # Signs that the functions of a file can become a part of a kernel.
 _KERNEL_CODE = re.compile(rb"@compiled|from numba|import numba|contrast\.lanes")

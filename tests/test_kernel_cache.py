@@ -1,0 +1,68 @@
+"""A full or damaged cache of compiled code stops no job, and an empty one is filled beforehand."""
+
+import errno
+import subprocess
+import sys
+from pathlib import Path
+
+import numba
+import pytest
+
+from hyperspy_stereo import kernel_cache
+from hyperspy_stereo.compiled import compiled
+
+
+def double(number):
+    return 2 * number
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.setattr(numba.config, "CACHE_DIR", str(tmp_path))
+    return tmp_path
+
+
+@pytest.mark.parametrize("ending", ["nbi", "nbc"])
+def test_a_damaged_cache_is_written_anew(folder, ending):
+    assert compiled()(double)(2) == 4
+    (file,) = folder.rglob(f"*.{ending}")
+    file.write_bytes(file.read_bytes()[:40])
+    assert compiled()(double)(3) == 6
+    again = compiled()(double)
+    assert again(4) == 8 and sum(again.stats.cache_hits.values()) == 1
+
+
+def test_a_full_cache_only_warns(folder, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.ENOSPC, "No space left for this test")
+
+    kernel = compiled()(double)
+    monkeypatch.setattr(kernel._cache._cache_file, "save", refuse)
+    with pytest.warns(RuntimeWarning, match="NUMBA_CACHE_DIR"):
+        assert kernel(2) == 4
+
+
+def test_an_empty_cache_is_filled_by_another_process(folder, monkeypatch):
+    (folder / "filler.py").write_text(f"open({str(folder / 'has_run')!r}, 'w').close()")
+    monkeypatch.setenv("PYTHONPATH", str(folder))
+    monkeypatch.setattr(kernel_cache, "_count_cores", lambda: 2)
+    kernel = compiled()(double)
+    kernel_cache.fill_in_background("filler", kernel)
+    kernel_cache._wait_for_compilers()
+    (folder / "has_run").unlink()
+    kernel(1)
+    kernel_cache.fill_in_background("filler", kernel)
+    assert kernel_cache._compilers == []
+
+
+@pytest.mark.slow
+def test_the_first_kernels_are_those_that_a_scan_needs():
+    from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+    from hyperspy_stereo.light_field.first_kernels import SIGNATURES
+
+    scan = load_demo_scan(seed=132)[0].calibrate_disc().calibrate_kikuchi()
+    scan.reconstruct(defocus_sign=1)
+    assert [kernel for kernel, signature in SIGNATURES if signature not in kernel.signatures] == []
+    check = "import sys, hyperspy_stereo.light_field.first_kernels; print('orix' in sys.modules)"
+    root = Path(kernel_cache.__file__).parents[1]
+    assert subprocess.check_output([sys.executable, "-c", check], cwd=root).strip() == b"False"
