@@ -24,6 +24,7 @@ COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
 DASK_BAR_CHARACTERS = 72
 CLOCK_DELAY_SECONDS = 1.5  # before a step that has no bar shows a clock
+OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
 _watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher", default=None)
@@ -98,13 +99,28 @@ def _redrawing(draw: Callable[[], object]) -> Iterator[None]:
 
 
 @contextmanager
+def seldom_collecting_garbage() -> Iterator[None]:
+    """Save the seconds that Python spends on searching the objects of libraries for garbage."""
+    thresholds = gc.get_threshold()
+    if not 0 < thresholds[0] < OBJECTS_PER_COLLECTION:  # as an enclosing job or the user has set it
+        yield
+        return
+    gc.set_threshold(OBJECTS_PER_COLLECTION)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
+
+
+@contextmanager
 def running_clock(activity: str, show: bool = True) -> Iterator[None]:
     """Name a step that takes long, with its seconds so far, on a line that is erased at its end.
 
     The clock gives way to any progress bar, and to the clock of an enclosing step.
     """
     if not show or _has_clock.get() or _running.get() is not None:
-        yield
+        with seldom_collecting_garbage():
+            yield
         return
     # The output of a script may be its result, but notebooks show the standard error in red.
     stream = sys.stdout if hasattr(sys.stdout, "parent_header") else sys.stderr
@@ -129,7 +145,7 @@ def running_clock(activity: str, show: bool = True) -> Iterator[None]:
 
     token = _has_clock.set(True)
     try:
-        with _redrawing(draw), _watching_compiler(note):
+        with _redrawing(draw), _watching_compiler(note), seldom_collecting_garbage():
             yield
     finally:
         _has_clock.reset(token)
@@ -198,7 +214,8 @@ def stages(
     token = _running.set(job)
     redrawing = _redrawing(job._bar.refresh) if show else nullcontext()
     try:
-        with _watching_compiler(lambda name: job.describe(name and COMPILING)), redrawing:
+        watching = _watching_compiler(lambda name: job.describe(name and COMPILING))
+        with watching, redrawing, seldom_collecting_garbage():
             yield job
         job._bar.n = job._starts[-1]
         job._bar.bar_format = BAR_FORMAT

@@ -23,11 +23,11 @@ from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.parsing import StrictParser
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
+from hyperspy_stereo.progress import seldom_collecting_garbage
 from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
 from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
-OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 DEMO_HELP = """\
 With --field it saves eight simulated micrographs with their diffraction patterns, and does what
 "series" does: that gives a network with Burgers vectors, their evidence, a check and a report.
@@ -154,13 +154,9 @@ def _series(options: argparse.Namespace) -> int:
 @contextmanager
 def _seldom_collecting_garbage() -> Iterator[None]:
     """Save the seconds that Python spends on searching the objects of libraries and of numba."""
-    thresholds = gc.get_threshold()
-    gc.set_threshold(OBJECTS_PER_COLLECTION)
     atexit.register(gc.freeze)
-    try:
+    with seldom_collecting_garbage():
         yield
-    finally:
-        gc.set_threshold(*thresholds)
 
 
 def _batch(options: argparse.Namespace) -> int:

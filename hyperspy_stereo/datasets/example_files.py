@@ -68,7 +68,7 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
         signal.metadata.General.title = path.stem
         signal.metadata.add_node("Simulation")
         with replacing(path) as temporary:
-            signal.save(temporary)
+            signal.save(temporary, compression=None)
     return paths
 
 
