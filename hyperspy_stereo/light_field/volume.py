@@ -45,6 +45,7 @@ from hyperspy_stereo.light_field.views import (
     focused_field,
     survey_windows,
 )
+from hyperspy_stereo.neural.device import full_precision
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.scan.light_field import N_ROWS
 from hyperspy_stereo.scan.refocusing.lens import Lens
@@ -300,7 +301,8 @@ def _read(
     def read(job: tuple[Field, tuple[bool, bool]]) -> _Reading:
         field, (x, y) = job
         features, settings = field_input(field.mirrored(x, y), plane, optics, margin)
-        output = network(features[None].to(device), settings[None].to(device))
+        with full_precision(device):
+            output = network(features[None].to(device), settings[None].to(device))
         axes = [1] * x + [0] * y
         mixture = Mixture.of(output.pixels[0].cpu().flip(axes))
         sign_x, sign_y = (-1) ** x, (-1) ** y

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from contextlib import contextmanager
+from threading import RLock
+from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.cluster import worker_number
 
 if TYPE_CHECKING:
     import torch
+
+_precision_lock = RLock()
 
 
 def working_precision(device: str = "cpu") -> torch.dtype:
@@ -21,6 +26,26 @@ def working_precision(device: str = "cpu") -> torch.dtype:
         probe = getattr(torch.cpu, "_is_avx512_bf16_supported", None)
         able = torch.device(device).type == "cpu" and bool(probe and probe())
     return torch.bfloat16 if able else torch.float32
+
+
+@contextmanager
+def full_precision(device: object) -> Iterator[None]:
+    """Keep a CUDA card from rounding convolutions to TF32, which can tip what is found."""
+    import torch
+
+    if not str(device).startswith("cuda"):
+        yield
+        return
+    # PyTorch 2.9 has renamed the switch.
+    cudnn: Any = torch.backends.cudnn
+    switch = (cudnn.conv, "fp32_precision") if hasattr(cudnn, "conv") else (cudnn, "allow_tf32")
+    with _precision_lock:  # the switch is global, and the card works on one input at a time anyway
+        before = getattr(*switch)
+        setattr(*switch, "ieee" if isinstance(before, str) else False)
+        try:
+            yield
+        finally:
+            setattr(*switch, before)
 
 
 def device_for_volumes(device: str | None) -> str:

@@ -10,6 +10,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.bad_pixels import LIMIT
+from hyperspy_stereo.neural.device import full_precision
 from hyperspy_stereo.neural.weights import load_weights, restore
 
 if TYPE_CHECKING:
@@ -118,7 +119,7 @@ class Network:
     def _run(self, channels: np.ndarray) -> Tensor:
         import torch
 
-        with torch.inference_mode():
+        with torch.inference_mode(), full_precision(self._device):
             given = torch.from_numpy(channels)[None].to(
                 self._device, torch.float32, memory_format=torch.channels_last
             )

@@ -154,7 +154,7 @@ def read_cores(
     record = {"method": LAYOUT, "weights": identity, "threshold": THRESHOLD}
     if Path(weights).suffix:
         identity["file"] = str(Path(weights).absolute())
-    if settings.get("device") is not None:
+    if settings.get("device") is not None or device != "cpu":
         record["device"] = str(device)
     if cores.spherical:
         lens = Lens(spherical=cores.spherical).in_units(
