@@ -164,6 +164,7 @@ def _write_beside_truth(
     out: Path,
 ) -> None:
     """Print the result of a simulated series and its score; write it, and figures by file name."""
+    network.metadata.set_item("General.title", "Simulated foil of the demo")
     print_result(Result(network))
     _print_score(truth.score(network), "all length")
     with running_clock("Writing the report"), replacing_results(out) as staging:

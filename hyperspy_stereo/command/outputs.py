@@ -366,9 +366,19 @@ def print_result(result: Result) -> None:
         if network.crystal_frame is None:
             return
         if not is_planar(network):
-            is_crossing = network.junction_table().kind == "crossing"
-            print_row("junctions", f"{(~is_crossing).sum()}, and {is_crossing.sum()} crossings")
+            print_row("junctions", _describe_junctions(network))
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")
     if network.match is not None or network.series is not None:
         for label, count in table.burgers[table.burgers != ""].value_counts().items():
             print_row("", f"{label}: {count}")
+
+
+def _describe_junctions(network: DislocationNetwork) -> str:
+    """Return the junctions and other nodes of a series, as its report counts them."""
+    from hyperspy_stereo.lines.summary import summary_figures
+
+    figures = dict(summary_figures(network))
+    text = f"{figures.get('junctions', 0)}, and {figures.get('crossings', 0)} crossings"
+    if "unresolved nodes" in figures:
+        text += f"; {figures['unresolved nodes']} further nodes are unresolved"
+    return text

@@ -346,7 +346,7 @@ def depth_scalar(network: DislocationNetwork, limits: tuple[float, float] | None
     """Return the depths as colours show them, by default over their whole range."""
     depths, name = depths_to_show(network)
     limits = colour_limits(depths) if limits is None else limits
-    return Scalar(depths, f"{name} ({network.units})", "viridis", limits)
+    return Scalar(depths, f"{name} ({network.units})", "viridis", limits, grows_downwards=True)
 
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:

@@ -182,6 +182,8 @@ class Scalar:
     names: tuple[str, ...] = ()
     # The colour of each name but the last, if it is fixed.
     colours: tuple[str, ...] = ()
+    # Whether the values grow downwards on the colour bar, as depths do in the scene.
+    grows_downwards: bool = False
 
     @property
     def has_bar(self) -> bool:

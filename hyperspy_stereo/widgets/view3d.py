@@ -18,7 +18,7 @@ from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.measuring import Measurement, measure_points, with_error
 from hyperspy_stereo.plotting.isosurface import at_threshold
-from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, figure_of
+from hyperspy_stereo.plotting.renderers.matplotlib_view import add_colour_key, bar_png, figure_of
 from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import Camera, Label, Lines, Scene, Segment, Tomogram, from_y_up
 from hyperspy_stereo.plotting.style import SELECTED, png_of
@@ -433,9 +433,9 @@ class View3D(LastingPanel):
             Ends with ``.png``.
         source : {"auto", "browser", "matplotlib"}
             "matplotlib" draws the scene from its first direction and needs no browser. "browser"
-            takes what the notebook shows, in its current orientation; the file is written only
-            after the running cell has ended. "auto" writes the former at once, and replaces it
-            with the latter if the figure is on screen.
+            takes what the notebook shows, in its current orientation, and adds the key to the
+            colours at its right; the file is written only after the running cell has ended. "auto"
+            writes the former at once, and replaces it with the latter if the figure is on screen.
         scale : float
             Factor on the number of pixels.
         size : (int, int), optional
@@ -469,7 +469,8 @@ class View3D(LastingPanel):
 
             def write(data: str) -> None:
                 figure.on_screenshot(write, remove=True)
-                write_file(path, base64.b64decode(data.partition(",")[2]))
+                screenshot = base64.b64decode(data.partition(",")[2])
+                write_file(path, add_colour_key(screenshot, self.scene, scale))
 
             figure.on_screenshot(write)
             figure.screenshot(width=int(pixels[0] * scale), height=int(pixels[1] * scale))

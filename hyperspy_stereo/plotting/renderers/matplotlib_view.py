@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import io
+import re
 from functools import partial
 
 import numpy as np
@@ -12,9 +14,13 @@ from matplotlib.colors import Normalize
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patheffects import withStroke
+from PIL import Image
+from PIL.PngImagePlugin import PngInfo
 from scipy import ndimage
 from skimage.transform import estimate_transform, warp
 
+from hyperspy_stereo.files.kinds import PICTURE_MARK
+from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Picture, Scene, from_y_up, pixels_of
 from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png_of
 
@@ -198,7 +204,7 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
     scalar = scene.scalar
     if scalar.legend:
         handles = [
-            Line2D([], [], color=c, lw=3.5, label=literal(name)) for name, c in scalar.legend
+            Line2D([], [], color=c, lw=3.5, label=_as_printed(name)) for name, c in scalar.legend
         ]
         ax.set_axis_off()
         ax.legend(
@@ -223,6 +229,7 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
     if ticks:
         bar.set_ticklabels([f"{ticks[0]:.4g}"])
     bar.outline.set_linewidth(0.5)
+    bar.ax.yaxis.set_inverted(scalar.grows_downwards)
 
     def write(factor: float) -> None:
         size, pad = factor * (label_size - 1), factor * 3.5
@@ -235,6 +242,12 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
     room, needed = (box.x1 - ax.bbox.x1 for box in (ax.figure.bbox, drawn))
     if needed > 0.97 * room > 0:
         write(0.97 * room / needed)
+
+
+def _as_printed(name: str) -> str:
+    """Return the name of a colour for a legend; that of a Burgers vector gets overbars."""
+    is_vector = re.fullmatch(r"±?(\d+/\d+)?\[[-\d ]+\]", name)
+    return vector_text(name) if is_vector else literal(name)
 
 
 def scene_share(width: float) -> float:
@@ -265,11 +278,26 @@ def figure_of(scene: Scene, size: tuple[int, int], scale: float = 1.0, room: int
 
 
 @plain_style
-def bar_png(scene: Scene, height: int) -> bytes:
-    """The colour key of a scene as PNG bytes; height in px."""
-    figure = new_figure(0.95, height / 100)
+def bar_png(scene: Scene, height: int, scale: float = 1.0) -> bytes:
+    """The colour key of a scene as PNG bytes; height in px before scaling."""
+    figure = new_figure(0.95, height / 100, 100.0 * scale)
     if scene.scalars and scene.scalar.legend:
         draw_colours(scene, figure.add_axes((0.0, 0.1, 1.0, 0.8)), 8.0)
     elif scene.scalars and scene.scalar.has_bar:
         draw_colours(scene, figure.add_axes((0.05, 0.1, 0.17, 0.8)))
     return png_of(figure)
+
+
+def add_colour_key(screenshot: bytes, scene: Scene, scale: float) -> bytes:
+    """Return a browser's PNG of a scene, which is enlarged by `scale`, beside its colour key."""
+    if not scene.scalars or not (scene.scalar.legend or scene.scalar.has_bar):
+        return screenshot
+    view = Image.open(io.BytesIO(screenshot)).convert("RGBA")
+    key = Image.open(io.BytesIO(bar_png(scene, round(view.height / scale), scale)))
+    whole = Image.new("RGBA", (view.width + key.width, view.height), "white")
+    whole.alpha_composite(view)
+    whole.paste(key, (view.width, 0))
+    mark, buffer = PngInfo(), io.BytesIO()
+    mark.add_text("Comment", PICTURE_MARK)
+    whole.save(buffer, "png", pnginfo=mark)
+    return buffer.getvalue()

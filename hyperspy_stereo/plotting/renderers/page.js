@@ -187,12 +187,16 @@ function colourBy(name) {
 }
 function fillBar(scalar) {
   const ramp = byId("ramp"), ctx = ramp.getContext("2d");
-  scalar.bar.forEach((c, i) => { ctx.fillStyle = `rgb(${c})`; ctx.fillRect(0, 63 - i, 1, 1); });
+  const isDown = scalar.grows_downwards;
+  scalar.bar.forEach((c, i) => {
+    ctx.fillStyle = `rgb(${c})`; ctx.fillRect(0, isDown ? i : 63 - i, 1, 1);
+  });
   byId("bar-label").textContent = scalar.label;
   const [low, high] = scalar.limits, ticks = byId("ticks");
   ticks.replaceChildren();
   state.ticks = high > low ? niceTicks(low, high).map(([v, t]) => [(v - low) / (high - low), t])
     : [[0.5, String(low)]];
+  if (isDown) state.ticks = state.ticks.map(([share, text]) => [1 - share, text]);
   for (const [share, text] of state.ticks) {
     const tick = document.createElement("div");
     tick.textContent = text; tick.style.bottom = `${100 * share}%`;

@@ -78,6 +78,7 @@ def scene_data(scene: Scene) -> dict[str, Any]:
             "limits": list(scalar.limits),
             "colours": packed(np.rint(255 * scalar.rgb()), "u1"),
             "bar": bar,
+            "grows_downwards": scalar.grows_downwards,
             "legend": scalar.legend,
         }
     return {

@@ -48,6 +48,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
 DPI = 150
+FRAME = """<iframe title="{title}" loading="lazy" srcdoc="{page}"
+style="border: 0; width: 100%; height: 34rem"></iframe>"""
 WIDTH_INCH = 7.0
 LEGEND_INCH = 0.45
 N_MATCH_ROWS = 4
@@ -88,6 +90,17 @@ def scene_html(result: Any) -> str:
     with rc_context({"font.size": CHART_FONT_PT, "savefig.bbox": "tight"}):
         result.plot(colour, "matplotlib", ax=figure.add_axes((0, 0, 0.9, 1)))
         return _captioned(figure, f"The result in the imaged volume, coloured by {meaning}.")
+
+
+def rotatable_html(network: Any) -> str:
+    """Return a frame with the page on which a network can be rotated and measured."""
+    from hyperspy_stereo.plotting.network_scene import network_scene
+    from hyperspy_stereo.plotting.renderers import page
+
+    if network.n_lines == 0:
+        return ""
+    scene = network_scene(network, "burgers" if has_vectors(network) else "depth")
+    return FRAME.format(title=escape(scene.title), page=escape(page.scene_html(scene)))
 
 
 def has_vectors(result: Any) -> bool:

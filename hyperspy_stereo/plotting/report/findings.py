@@ -44,6 +44,22 @@ OF_THE_VERDICT = (
 )
 
 
+def describe_specimen(result: Any) -> str:
+    """Return the material, the beam energy and the date of a recording, if they are known."""
+    record = result.provenance
+    general, stereo = record.get("General", {}), record.get("Stereo", {})
+    frame = getattr(result, "crystal_frame", None)
+    energy = record.get("Acquisition_instrument", {}).get("TEM", {}).get("beam_energy")
+    energy = stereo.get("Series", {}).get("beam_energy", energy)
+    parts = [
+        general.get("title"),
+        None if frame is None else frame.name,
+        f"{energy:g} keV" if isinstance(energy, int | float) else None,
+        f"recorded on {general['date']}" if general.get("date") else None,
+    ]
+    return ", ".join(dict.fromkeys(filter(None, parts)))
+
+
 def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
     """Return the rows of a `summary` that a paper quotes, and the verdict in a few words."""
     values = dict(summary)

@@ -31,10 +31,16 @@ from hyperspy_stereo.plotting.report.figures import (
     micrograph_html,
     overview_html,
     prediction_html,
+    rotatable_html,
     scene_html,
     series_matches_html,
 )
-from hyperspy_stereo.plotting.report.findings import key_figures_html, verdict_html, warnings_html
+from hyperspy_stereo.plotting.report.findings import (
+    describe_specimen,
+    key_figures_html,
+    verdict_html,
+    warnings_html,
+)
 from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.plotting.report.miller import bar_indices_in_html
@@ -70,7 +76,7 @@ summary { cursor: pointer } summary h2 { display: inline; font-size: 1rem }
 PAGE = """<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><title>{title}</title>
 <meta name="viewport" content="width=device-width, initial-scale=1"><style>{style}</style></head>
-<body><h1>{title}</h1><p class="note">{sources}</p>
+<body><h1>{title}</h1><p>{specimen}</p><p class="note">{sources}</p>
 {sections}
 </body></html>
 """
@@ -92,6 +98,7 @@ def write_report(result: Any, path: str | Path) -> Path:
     page = PAGE.format(
         title=f"{things} in 3D" if is_in_space else things,
         style=STYLE,
+        specimen=escape(describe_specimen(result)),
         sources=escape(f"From {sources}" if sources else "From data that name no file"),
         sections="\n".join(sections),
     )
@@ -113,7 +120,8 @@ def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
         results["Character and directions"] = character_html(network)
     results["Verdict"] = verdict_html(network, summary)
 
-    details = {} if network.series is None else _series_evidence(network)
+    details = {"Rotate the network": rotatable_html(network) if is_in_space else ""}
+    details |= {} if network.series is None else _series_evidence(network)
     details["Match with the scan"] = match_html(network.match)
     details["Overlays and distributions"] = figures_html(network) if is_in_space else ""
     details["Summary"] = html_table("", summary)

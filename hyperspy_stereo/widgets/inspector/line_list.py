@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 
-ROW = "{:>4} {:>6} {:>5} {:>3} {}"
+ROW, ROW_WITHOUT_G_DOT_B = "{:>4} {:>6} {:>5} {:>3} {}", "{0:>4} {1:>6} {2:>5} {4}"
 HEADER_PX = 18
 STYLE = """<style>
 .stereo-line-list :is(select, option, .widget-html-content) { font: 11px/18px monospace; }
@@ -33,9 +33,8 @@ class LineList:
         layout = {"width": f"{width}px", "height": f"{height - HEADER_PX}px"}
         self.rows = widgets.Select(layout=layout, tooltip="Click a line; ! marks a jump in depth")
         self.rows.observe(self._clicked, "value")
-        names = escape(_unbroken(ROW.format("line", "length", "z", "g·b", "vector")))
-        header = widgets.HTML(f"{STYLE}<b>{names}</b>", layout={"height": f"{HEADER_PX}px"})
-        self.widget = widgets.VBox([header, self.rows], layout={"flex": "0 0 auto"})
+        self._header = widgets.HTML(layout={"height": f"{HEADER_PX}px"})
+        self.widget = widgets.VBox([self._header, self.rows], layout={"flex": "0 0 auto"})
         self.widget.add_class("stereo-line-list")
         self._height = height
         self._on_select, self._is_updating = on_select, False
@@ -53,6 +52,9 @@ class LineList:
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         unsigned = open_sign_vectors(lines, np.searchsorted(lines.line_index, range(len(paths))))
         answers = list_answers(lines) if is_planar(lines) else []
+        row = ROW if g_dot_b is not None and np.isfinite(g_dot_b).any() else ROW_WITHOUT_G_DOT_B
+        names = escape(_unbroken(row.format("line", "length", "z", "g·b", "vector")))
+        self._header.value = f"{STYLE}<b>{names}</b>"
         for number in np.argsort(labels).tolist():
             path = paths[number]
             order = np.nan if g_dot_b is None else g_dot_b[path[0]]
@@ -65,7 +67,7 @@ class LineList:
                 verdict = " or ".join(label_vectors(answers[number], frame))
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
-            text = ROW.format(
+            text = row.format(
                 f"{'!' if has_jump[number] else ''}{labels[number]}",
                 _short(lengths[number]),
                 "–" if np.isnan(depths[path]).any() else _short(depths[path].mean()),
