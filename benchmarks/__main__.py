@@ -23,6 +23,7 @@ SUBJECTS = {
         "light-field",
         "few-views",
         "few-views-cost",
+        "segment-geometry",
         "mixed-field",
         "fringes",
         "orientation",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from base64 import b64encode
+from collections.abc import Sequence
 from html import escape
 
 import numpy as np
@@ -9,6 +11,8 @@ import numpy as np
 from hyperspy_stereo.geometry.pixel_size import METRES
 
 SUPERSCRIPTS = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
+CARD_STYLE = "display:flex;flex-wrap:wrap;gap:12px;align-items:flex-start"
+DOUBT_STYLE = "border-left:3px solid #E69F00;padding-left:8px;margin-top:6px;max-width:60em"
 
 
 def format_with_error(value: float, error: float, units: str) -> str:
@@ -72,3 +76,18 @@ def html_table(caption: str, figures: list[tuple[str, str]]) -> str:
         for name, value in figures
     )
     return f"<table><caption>{escape(caption)}</caption>{rows}</table>"
+
+
+def html_card(
+    caption: str, figures: list[tuple[str, str]], picture: bytes | None, doubts: Sequence[str]
+) -> str:
+    """Return a PNG `picture` beside a table for notebooks, above a list of doubts."""
+    html = html_table(caption, figures)
+    if picture is not None:
+        source = f"data:image/png;base64,{b64encode(picture).decode()}"
+        image = f'<img alt="{escape(caption)}" src="{source}" style="flex:none;margin:0">'
+        html = f'<div style="{CARD_STYLE}">{image}<div style="flex:1 1 22em">{html}</div></div>'
+    if doubts:
+        items = "".join(f"<li>{escape(text)}</li>" for text in doubts)
+        html += f'<div style="{DOUBT_STYLE}"><b>Mind</b><ul style="margin:0">{items}</ul></div>'
+    return html

@@ -1340,8 +1340,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def _repr_html_(self) -> str:
         from hyperspy_stereo.lines.summary import summary_html
+        from hyperspy_stereo.plotting.annotated import draw_lines
 
-        return summary_html(self)
+        return summary_html(self, draw_lines(self) if self.n_lines else None)
 
     def split_by_line(self, values: np.ndarray) -> list[np.ndarray]:
         """Split an array with a row for each point into one array for each line."""

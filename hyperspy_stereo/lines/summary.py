@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     has_fitted_faces,
@@ -53,8 +54,9 @@ from hyperspy_stereo.summaries import (
     format_interval,
     format_length,
     format_with_error,
-    html_table,
+    html_card,
 )
+from hyperspy_stereo.warning_classes import doubts_of, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -65,6 +67,15 @@ TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one p
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
 U_NET_FACES = "as the U-Net sees the faces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
+# What voids the depths, and with them all estimates of their accuracy.
+DOUBTS_OF_DEPTHS = {
+    Doubt.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
+    Doubt.DEPTHS_MIRRORED: "the depths may be mirrored",
+    Doubt.ROTATION_UNCERTAIN: "the rotation of the detector is uncertain",
+    Doubt.ROTATION_CONTRADICTED: "the rotation of the detector does not fit the data",
+    Doubt.TILT_CHECK_FAILED: "the check by tilting has failed",
+    Doubt.NEARLY_FLAT: "the depths may be hardly better than flat",
+}
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
     "other_grain": "a second grain ({:.0%})",
@@ -94,7 +105,7 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ("lines", f"{network.n_lines}"),
         ("points", f"{len(network.points)}"),
         ("total length", format_length(network.total_length, units)),
-        ("depth", f"{low:.4g} to {high:.4g} {units}"),
+        ("depth", f"{low:.4g} to {high:.4g} {units}{_name_origin_of_depth(network)}"),
         ("depth sigma (median)", f"{np.median(network.sigma):.3g} {units}"),
     ]
     figures[1:1] = _loop_figures(network)
@@ -148,13 +159,31 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
             ),
             ("points right (estimate)", f"{100 * of_series['estimated_precision']:.0f} %"),
         ]
+    figures += _doubt_figures(network, has_estimate=figures[-1][0].endswith("(estimate)"))
     if (agreement := agreement_of_halves(network)) is not None:
-        figures.append(("both halves of the electrons show", f"{100 * agreement:.0f} %"))
+        text = f"{100 * agreement:.0f} % of the length shows in both halves of the electrons"
+        figures.append(("check for noise", text))
+    if units == "px" and is_from_light_field(stereo):
+        figures.append(("no scan step", "call set_microscope_parameters(step=...) on the scan"))
     table = network.rejected
     if len(table):
         share = 1 - table.loc[table["reason"].isin([CONFIRMED, UNCONFIRMED]), "share"].sum()
         figures.append(("left out", f"{100 * share:.0f} % of the detected length"))
     return figures
+
+
+def _name_origin_of_depth(network: DislocationNetwork) -> str:
+    stereo = network.provenance.get("Stereo", {})
+    is_of_one_scan = network.series is None and is_from_light_field(stereo)
+    return " from the focus" if is_of_one_scan else ""
+
+
+def _doubt_figures(network: DislocationNetwork, has_estimate: bool) -> list[tuple[str, str]]:
+    """Return the doubts that void the depths, to stand right below the estimates."""
+    flags = doubts_of(network)
+    doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
+    consequence = "; the estimates do not allow for that" if has_estimate else ""
+    return [("in doubt", ", and ".join(doubts) + consequence)] if doubts else []
 
 
 def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
@@ -372,6 +401,6 @@ def summary_text(network: DislocationNetwork) -> str:
     return "\n  ".join(["<DislocationNetwork", *rows]) + ">"
 
 
-def summary_html(network: DislocationNetwork) -> str:
-    """A small table for notebooks."""
-    return html_table("DislocationNetwork", summary_figures(network))
+def summary_html(network: DislocationNetwork, picture: bytes | None = None) -> str:
+    """Return a small table for notebooks, beside a PNG `picture` and above all warnings."""
+    return html_card("DislocationNetwork", summary_figures(network), picture, warnings_of(network))

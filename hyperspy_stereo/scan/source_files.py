@@ -21,6 +21,14 @@ def file_stamps(stack: np.ndarray | Array) -> tuple[tuple[int, int], ...]:
     return tuple((status.st_size, status.st_mtime_ns) for status in statuses)
 
 
+def is_in_memory(stack: np.ndarray | Array) -> bool:
+    """Return whether an array is in memory, even if dask wraps it."""
+    layers = list(_layers(stack).values())
+    return len(layers) <= 1 and all(
+        isinstance(block, np.ndarray) for layer in layers for block in layer.values()
+    )
+
+
 def require_whole_files(stack: np.ndarray | Array) -> None:
     """Refuse a scan whose file has become too short for it."""
     for call in memory_maps(stack):

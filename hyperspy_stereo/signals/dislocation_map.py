@@ -17,6 +17,8 @@ from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.view_maps import Removed
 from hyperspy_stereo.provenance import record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.steps.cards import show_views
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
@@ -120,6 +122,9 @@ class DislocationMap(ViewStack):
         "metadata.Stereo.Detection.boundary",
         "metadata.Stereo.Detection.removed",
     ]
+
+    def _repr_html_(self) -> str | None:
+        return show_views(self)
 
     @classmethod
     def from_masks(cls, masks: np.ndarray, pair: ViewStack) -> DislocationMap:
@@ -297,6 +302,7 @@ class DislocationMap(ViewStack):
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         disparity_range = checked_settings(disparity_range, refine)
         log = WarningLog()
+        ancestry.warn_of_new_calibration(self)
         with _checks.clock("Tracing the lines", show_progressbar):
             maps = compute_map(self, show_progressbar) if is_deferred(self) else self
             cores = None
@@ -542,6 +548,8 @@ class DislocationMap(ViewStack):
 
 class LazyDislocationMap(LazySignal2D, DislocationMap):
     """Lazy twin of :class:`DislocationMap`."""
+
+    _repr_html_ = DislocationMap._repr_html_
 
     def compute(
         self, close_file: bool = False, show_progressbar: bool | None = None, **kwargs: Any

@@ -53,3 +53,5 @@ class LightField(StereoPair):
 
 class LazyLightField(LazySignal2D, LightField):
     """Lazy twin of :class:`LightField`: its views are a dask graph until computed."""
+
+    _repr_html_ = LightField._repr_html_

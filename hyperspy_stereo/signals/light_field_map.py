@@ -98,3 +98,5 @@ class LightFieldMap(DislocationMap):
 
 class LazyLightFieldMap(LazySignal2D, LightFieldMap):
     """Lazy twin of :class:`LightFieldMap`."""
+
+    _repr_html_ = LightFieldMap._repr_html_

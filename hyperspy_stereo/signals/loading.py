@@ -7,6 +7,7 @@ import struct
 import zipfile
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import h5py
 import hyperspy.api as hs
@@ -26,6 +27,7 @@ from hyperspy_stereo.files.pictures import (
     without_previews,
 )
 from hyperspy_stereo.files.recording import Recording, positive_number
+from hyperspy_stereo.files.segment_titles import find_quadrants
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.provenance import name_sources, source_files
@@ -33,6 +35,7 @@ from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, ENERGY_LIMITS_KEV
+from hyperspy_stereo.signals.steps.segment_layout import TITLES
 from hyperspy_stereo.warning_classes import WarningLog
 
 SCAN_TYPE = "Diffraction4D-Stereo"
@@ -88,7 +91,8 @@ def load(
         chips of a detector, or its masked pixels, in ``metadata.Stereo.dead_pixels``.
     hyperspy.api.signals.Signal2D
         For images and series of images, ready for
-        :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`.
+        :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`. Of a Velox file
+        with the quadrants of a detector, the stack of these from A to D, for ``from_segments``.
     object
         For a file of this package, what was saved: views, a map, a network, a cloud, a g(r) or the
         weights of a score.
@@ -112,6 +116,22 @@ def load(
     >>> s = load("scan.mib", navigation_shape=(256, 256))  # doctest: +SKIP
     >>> s = load("pattern_*.tif", navigation_shape=(64, 48))  # doctest: +SKIP
     """
+    try:
+        return load_as_stored(filename, navigation_shape, lazy, **reader_arguments)
+    except SeveralDataSetsError as several:
+        quadrants = _stack_quadrants(several.signals)
+        if quadrants is None:
+            raise
+        return quadrants
+
+
+def load_as_stored(
+    filename: str | Path | Sequence[str | Path],
+    navigation_shape: Sequence[int] | None = None,
+    lazy: bool = True,
+    **reader_arguments: object,
+) -> Any:
+    """Do as `load`, but choose none of the images of a segmented detector."""
     log = WarningLog()
     paths = _paths(filename)
     loaded = _load(paths, navigation_shape, lazy, reader_arguments)
@@ -381,6 +401,20 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         )
     grey = without_colour(through_palette(path, signal.data))
     return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
+
+
+def _stack_quadrants(signals: list[hs.signals.BaseSignal]) -> hs.signals.BaseSignal | None:
+    """Return the stack of a detector's quadrants, if they are among some signals."""
+    titles = [str(signal.metadata.General.title) for signal in signals]
+    numbers = find_quadrants(titles)
+    quadrants = [signals[number] for number in numbers]
+    if not quadrants or any(each.data.ndim != 2 for each in quadrants):
+        return None
+    restore_pixel_sizes(quadrants[0])
+    stack = _restacked(quadrants[0], np.stack([each.data for each in quadrants]), ["segment"])
+    stack.metadata.General.title = titles[numbers[0]][:-1].rstrip(" _-")
+    stack.metadata.set_item(TITLES, "\n".join(titles[number] for number in numbers))
+    return stack
 
 
 def _unreadable(path: Path, known: dict, arguments: dict, error: Exception) -> str:

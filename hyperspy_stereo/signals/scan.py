@@ -14,20 +14,21 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.kernel_cache import fill_in_background
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import record_of, sources_of
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
-from hyperspy_stereo.scan.cleaning.validity import checksum_of_sample
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
+from hyperspy_stereo.scan.kernels import sum_under
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import renewing, scan_basis, scan_slices
+from hyperspy_stereo.signals.renewal import ancestry, renewing, reusing, scan_basis, scan_slices
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.steps import calibrating, cards, light_field, microscope, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.few_views.apertures import write_virtual_apertures
 from hyperspy_stereo.signals.steps.few_views.whole_scan import link_to_scan
@@ -55,10 +56,12 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
+fill_in_background("hyperspy_stereo.light_field.first_kernels", sum_under)
 with warnings.catch_warnings(), checks.clock("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
+    from pyxem.utils.calibration import Calibration
 
 RECONSTRUCTION_STAGES = (
     "Reading the scan",
@@ -92,7 +95,90 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
     def __init__(self, *args, **kwargs):
         super().__init__(*args, **kwargs)
+        self.calibration = _Calibration(self)
         scan_state.complete(self)
+
+    def _repr_html_(self) -> str:
+        return cards.show_scan(self)
+
+    def set_microscope_parameters(
+        self,
+        beam_energy: float | None = None,
+        convergence_angle: float | None = None,
+        step: float | None = None,
+        defocus_sign: int | None = None,
+    ) -> Diffraction4DStereo:
+        """Give the scan what its patterns cannot tell; all else is calibrated when it is needed.
+
+        Values that are left out stay as they are.
+
+        Parameters
+        ----------
+        beam_energy : float, optional
+            In keV.
+        convergence_angle : float, optional
+            Semi-angle of the probe in mrad.
+        step : float, optional
+            Distance between two positions of the scan, in nm.
+        defocus_sign : {-1, 1}, optional
+            Whether the specimen lies mostly beyond (+1) or before (-1) the focus of the probe.
+
+        Returns
+        -------
+        self
+
+        Examples
+        --------
+        >>> s = Diffraction4DStereo(np.ones((4, 4, 16, 16)))
+        >>> s = s.set_microscope_parameters(200, convergence_angle=45, step=3.5, defocus_sign=1)
+        >>> s.axes_manager.navigation_axes[0].units
+        'nm'
+        """
+        microscope.write_parameters(self, beam_energy, convergence_angle, step, defocus_sign)
+        if defocus_sign is not None and self.metadata.has_item("Stereo.scan_rotation"):
+            log = WarningLog()
+            self._calibrate_missing_angles(defocus_sign)
+            log.added_to(self, "calibrate_rotation")
+        return self
+
+    def calibrate_like(
+        self, earlier: Diffraction4DStereo, show_progressbar: bool | None = None
+    ) -> Diffraction4DStereo:
+        """Take the calibration of an earlier scan of the same settings, and check that it fits.
+
+        Energy, convergence angle, step, rotation and flip are taken over, so that this scan may lie
+        near the focus, or on its other side. Disc, descan and Kikuchi band are taken over where the
+        mean pattern shows the same, and are otherwise measured. Faults are sought as usual.
+
+        Parameters
+        ----------
+        earlier : Diffraction4DStereo
+            A scan that was calibrated or reconstructed, with the same aperture and camera length.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        self
+
+        Raises
+        ------
+        ValueError
+            If the earlier scan is not calibrated, or has another disc, angle or energy.
+
+        Warns
+        -----
+        CalibrationWarning
+            If the parallax of this scan contradicts the rotation, which is then measured anew.
+
+        Examples
+        --------
+        >>> lines = second.calibrate_like(first).reconstruct()  # doctest: +SKIP
+        """
+        scan_state.check_scan(self)
+        log = WarningLog()
+        with checks.clock("Reading the scan", show_progressbar), checks.progress(show_progressbar):
+            reusing.reuse_calibration(self, earlier)
+        return log.recorded_in(self, "calibrate_like")
 
     def calibrate_disc(
         self,
@@ -113,7 +199,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         ----------
         convergence_angle : float, optional
             Semi-angle of the probe in mrad. By default
-            ``metadata.Acquisition_instrument.TEM.convergence_angle``.
+            ``metadata.Acquisition_instrument.TEM.convergence_angle``, or else what detector axes in
+            mrad give the disc, with a warning.
         vacuum : signal or array of shape (H, W) or (..., H, W), optional
             Patterns without the specimen, taken with the same camera length. By default the
             disc is fitted to the mean pattern of the scan.
@@ -149,8 +236,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         log = WarningLog(vacuum)
         scan_state.check_scan(self, dimensions=(0, 1, 2))
         if convergence_angle is None:
+            microscope.refuse_unknown_angle(self)
             convergence_angle = self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
-        angle = _semi_angle(convergence_angle)
+        angle = (
+            None if convergence_angle is None else microscope.check_semi_angle(convergence_angle)
+        )
         frames = None if vacuum is None else _vacuum(vacuum, self.data.shape[-2:])
         dead = scan_state.dead_pixels(self)
         clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
@@ -160,12 +250,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
-        scan_state.write_convergence_angle(self, angle)
-        checksum = checksum_of_sample(self.data)
-        changed = renewing.with_differences(scan_basis.changes(self, checksum), self, scan)
-        renewing.write_disc(self, scan, fitted_to, changed)
-        log.recorded_in(self, "calibrate_disc")
-        renewing.repeat_steps(self, changed, checksum, show_progressbar)
+        angle = angle or microscope.read_angle_from_axes(self, scan.disc.radius)
+        renewing.adopt_disc(self, scan, angle, fitted_to, log, show_progressbar)
         self._calibrate_along_band(show_progressbar)
         return self
 
@@ -278,7 +364,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the disc is not calibrated or the views show no parallax.
+            If the convergence angle is not known, or the views show no parallax.
 
         Warns
         -----
@@ -294,15 +380,13 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -18.0
         """
         scan_state.check_scan(self)
-        scan_state.read(self)  # refuses a scan whose disc is not calibrated
-        renewing.renew(self, show_progressbar)
+        self._require_disc(show_progressbar)
         log = WarningLog()
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
         source = scan_state.flip_source(self) if scan_flip is None else "given"
         flip = bool(self.metadata.get_item("Stereo.scan_flip") if scan_flip is None else scan_flip)
-        if defocus_sign not in (None, -1, 1):
-            raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
+        defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         if rotation is not None:
             angle, sigma = checks.real_number(rotation, "rotation", "degrees"), None
             defocus, shown_flip = calibrating.check_rotation(self, angle, flip, show_progressbar)
@@ -387,7 +471,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         hints = indexing.checked_hints(material, g, zone_axis)
         scan_state.beam_energy(self)  # fails before the scan is read
         if not self.metadata.has_item(scan_state.DISC):
-            self._calibrate_disc_for("calibrate_crystal")
+            self.calibrate_disc()
         renewing.renew_crystal(self, is_replaced=True)
         indexing.calibrate_crystal(self, material, hints)
         return self
@@ -446,7 +530,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         scan_state.check_scan(self)
         if not self.metadata.has_item("Stereo.Cleaning.bright_field"):
-            self._calibrate_disc_for("plot_calibration")
+            self.calibrate_disc()
         renewing.renew_crystal(self)
         stereo, indexed = self.metadata.Stereo, None
         if stereo.has_item("Crystal"):
@@ -456,14 +540,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         assert overview is not None  # the disc is calibrated
         return calibration_figure(overview, indexed)
 
-    def _calibrate_disc_for(self, method: str, show_progressbar: bool | None = None) -> None:
-        """Calibrate the disc for a method that takes no convergence angle itself."""
-        if not self.metadata.has_item(scan_state.CONVERGENCE_ANGLE):
-            raise ValueError(
-                f"{method}() needs the probe's convergence semi-angle, which is not known: call "
-                "calibrate_disc(convergence_angle=...) first, in mrad."
-            )
-        self.calibrate_disc(show_progressbar=show_progressbar)
+    def _require_disc(self, show_progressbar: bool | None) -> None:
+        """Calibrate the disc if it is not yet, and otherwise renew what has become untrue."""
+        if self.metadata.has_item(scan_state.DISC):
+            renewing.renew(self, show_progressbar)
+        else:
+            self.calibrate_disc(show_progressbar=show_progressbar)
 
     def refocus(
         self,
@@ -513,9 +595,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         log = WarningLog()
         scan_state.check_scan(self)
-        if not self.metadata.has_item(scan_state.DISC):
-            self._calibrate_disc_for("refocus", show_progressbar)
-        renewing.renew(self, show_progressbar)
+        self._require_disc(show_progressbar)
         return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
 
     def reconstruct(
@@ -595,16 +675,20 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             return series
         scan_state.check_scan(self)
         confidence, min_length = checks.line_limits(min_confidence, min_length, foil_thickness)
-        if defocus_sign not in (None, -1, 1):
-            raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
+        defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         log, known = WarningLog(), self.metadata.get_item
+        is_new = not self.metadata.has_item(scan_state.DISC)
+        if convergence_angle is None:
+            microscope.refuse_unknown_angle(self, defocus_sign)
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
         show = checks.wanted(show_progressbar)
         with one_blas_thread(), stages(RECONSTRUCTION_STAGES, "Reconstructed", show) as job:
-            if other_angle or not self.metadata.has_item(scan_state.DISC):
+            if other_angle or is_new:
                 self.calibrate_disc(convergence_angle, show_progressbar=False)
             else:
                 renewing.renew(self, False)
+            if is_new:
+                microscope.warn_of_unknown_step(self, defocus_sign)
             job.begin("Finding band and rotation")
             refusal = self._calibrate_missing_angles(defocus_sign)
             job.begin("Summing the views")
@@ -681,7 +765,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             check_inputs(self, lines)
             is_angle_recorded = lines.metadata.has_item(scan_state.DISC)
             if not self.metadata.has_item(scan_state.DISC) and not is_angle_recorded:
-                self._calibrate_disc_for("refine", False)
+                self.calibrate_disc(show_progressbar=False)
             reading = ScanReading.of(self, lines, False)
             log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
             refined = refined_network(reading, lines, foil, job)
@@ -835,6 +919,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> StereoPair:
         """See the specimen from several directions at once through virtual detectors.
 
+        Disc, Kikuchi band and scan rotation are calibrated first where they are needed and not yet
+        known, as by :meth:`reconstruct`.
+
         Parameters
         ----------
         layout : {"pair", "line", "band", "disc", "light field"}, optional
@@ -877,7 +964,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the disc or the rotation is not calibrated, or a detector misses the disc.
+            If the convergence angle is not known, the scan shows no rotation, or a detector misses
+            the disc.
 
         Notes
         -----
@@ -895,7 +983,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
-        renewing.renew(self, show_progressbar)
+        has_own_rotation = rotation is not None
+        self._calibrate_for_views(has_own_rotation, show_progressbar)
         choices = (n_views, radius, positions, segments, masks)
         has_own_detectors = shape != "auto" or any(value is not None for value in choices)
         if layout == LAYOUT:
@@ -905,6 +994,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                     "positions, segments and masks, or choose another layout."
                 )
             views = projecting.light_field_views(self, direction, rotation, show_progressbar)
+            ancestry.note_scan(views, self, has_own_rotation)
             return log.added_to(views, "virtual_stereo")
         axes, disc = projecting.image_axes(self), scan_state.read(self).disc
         rotation, flip = projecting.scan_rotation(self, rotation)
@@ -931,7 +1021,26 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         write_virtual_apertures(views, self, details)
         if layout is None and direction == "auto" and not has_own_detectors:
             link_to_scan(views, self, rotation, detectors)
+        ancestry.note_scan(views, self, has_own_rotation)
         return log.added_to(views, "virtual_stereo")
+
+    def _calibrate_for_views(self, has_own_rotation: bool, show_progressbar: bool | None) -> None:
+        """Calibrate what virtual views need, as `reconstruct` does."""
+        is_new = not self.metadata.has_item(scan_state.DISC)
+        self._require_disc(show_progressbar)
+        if is_new:
+            microscope.warn_of_unknown_step(self, None)
+        if has_own_rotation or self.metadata.has_item("Stereo.scan_rotation"):
+            return
+        with one_blas_thread(), checks.clock("Finding band and rotation", show_progressbar):
+            refusal = self._calibrate_missing_angles(
+                self.metadata.get_item(scan_state.DEFOCUS_SIGN)
+            )
+        if not self.metadata.has_item("Stereo.scan_rotation"):
+            raise ValueError(
+                f"The rotation between scan and detector is not known. {refusal} Give it by "
+                "calibrate_rotation(rotation=...), or as rotation=... in degrees (0.0 for none)."
+            )
 
     def interactive_stereo(
         self,
@@ -968,7 +1077,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         from hyperspy_stereo.widgets.live_scan import explorer
 
         scan_state.check_scan(self)
-        renewing.renew(self, show_progressbar)
+        self._calibrate_for_views(rotation is not None, show_progressbar)
         return explorer(self, radius, direction, rotation, show_progressbar)
 
     def denoise(
@@ -1115,21 +1224,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         return result
 
 
-def _semi_angle(value: float | None) -> float:
-    """The probe's convergence semi-angle in mrad, checked for other units."""
-    if value is None:
-        raise ValueError(
-            "the probe's convergence semi-angle is not known: give convergence_angle=... in mrad."
-        )
-    angle = checks.real_number(value, "convergence_angle", "mrad")
-    if not 0 < angle < 500:
-        raise ValueError(f"convergence_angle must be a semi-angle in mrad above 0, got {angle:g}.")
-    if angle < 0.2:  # mrad
-        raise ValueError(
-            f"convergence_angle is a semi-angle in mrad, and no probe has as little as {angle:g} "
-            f"mrad; {angle:g} rad would be {1000 * angle:g} mrad."
-        )
-    return angle
+class _Calibration(Calibration):
+    """pyxem's calibration, whose table fails without the physical size of a pixel."""
+
+    def _repr_html_(self) -> str | None:
+        return None if self.physical_pixel_size is None else super()._repr_html_()
 
 
 def _vacuum(vacuum, shape: tuple[int, int]):
@@ -1189,6 +1288,8 @@ for _name in ("flip_diffraction_x", "flip_diffraction_y", "rollaxis", "swap_axes
 
 class LazyDiffraction4DStereo(LazySignal2D, Diffraction4DStereo):
     """Lazy twin of :class:`Diffraction4DStereo`: patterns stay on disk until computed."""
+
+    _repr_html_ = Diffraction4DStereo._repr_html_
 
     def plot(self, *args: Any, **kwargs: Any) -> None:
         """Show the scan: see :meth:`Diffraction4DStereo.plot`."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
+DEFOCUS_SIGN = "Stereo.defocus_sign"
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
 BASIS, FRINGES = "Stereo.Basis", "Stereo.Fringes"
@@ -177,7 +178,7 @@ def beam_energy(signal) -> float:
     if not is_number or not ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]:
         raise ValueError(
             f"The contrast depends on the energy of the electrons in keV, which is {energy!r} in "
-            f'the metadata. Set it: s.metadata.set_item("{BEAM_ENERGY}", 200).'
+            f"metadata.{BEAM_ENERGY}. Set it: s.set_microscope_parameters(beam_energy=200)."
         )
     return float(energy)
 

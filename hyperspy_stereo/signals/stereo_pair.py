@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
@@ -11,21 +12,21 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
+from hyperspy_stereo.files.segment_titles import find_quadrants
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.steps import tomograms
+from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.steps import segment_layout, tomograms
+from hyperspy_stereo.signals.steps.cards import show_views
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
+from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
-from hyperspy_stereo.signals.steps.segments import (
-    drop_dark_segments,
-    sector_angles,
-    segment_incidence,
-    segment_sectors,
-    with_same_contrast,
-)
+from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source
+from hyperspy_stereo.signals.steps.microscope import check_defocus_sign
+from hyperspy_stereo.signals.steps.segments import with_same_contrast
 from hyperspy_stereo.signals.steps.stacking import as_list, stacked
 from hyperspy_stereo.signals.steps.tilting.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
@@ -57,6 +58,9 @@ class StereoPair(ViewStack):
     _signal_type = "StereoPair"
     _alias_signal_types = ["stereo_pair"]  # noqa: RUF012 (HyperSpy's own form)
     _special_types = {"StereoPair": ("Stereo.Detector.grid", "LightField")}  # noqa: RUF012
+
+    def _repr_html_(self) -> str | None:
+        return show_views(self)
 
     @classmethod
     def from_images(
@@ -121,39 +125,61 @@ class StereoPair(ViewStack):
         convergence_angle: float | None = None,
         inner: float | Sequence[float] | None = None,
         outer: float | Sequence[float] | None = None,
-        width: float | None = None,
+        width: float | Sequence[float] | None = None,
         kikuchi: float | None = None,
+        rings: int | Sequence[float] | None = None,
+        sectors: int | Sequence[int] | None = None,
+        defocus_sign: int | None = None,
+        check_geometry: bool = True,
     ) -> StereoPair:
         """Make a stack of views from the images of the segments of an annular detector.
 
-        Give either `convergence_angle`, `inner` and `outer`, or the `stereo_angle` that follows.
+        Describe the detector by `rings` and `sectors`, and give the `convergence_angle`; its
+        rotation is then measured when lines or particles are detected. Or give the `azimuths` of
+        all segments, with `inner` and `outer` or with the `stereo_angle` that follows from these.
         Dislocations get much better depths from the radii, with `kikuchi` and a pixel size.
 
         Parameters
         ----------
         images : sequence of signals or arrays of shape (H, W), or one stack (N, H, W)
             One for each segment, of one exposure. A list of series (T, H, W) makes a series.
+            With `rings` or `sectors`, list them ring by ring from the centre; titles that end in A
+            to D, or that differ in their numbers, are sorted.
         stereo_angle : float or sequence of float, optional
             Degrees between the mean directions of two opposite segments: every view is inclined by
             half of it. For several rings one angle for each image, that of its ring.
-        azimuths : sequence of float
+        azimuths : sequence of float, optional
             Of each segment in degrees in the image's axes (x right, y down), scan rotation
-            included. Any directions will do, as long as they differ within a ring.
+            included. Any directions will do, as long as they differ within a ring. With `rings` or
+            `sectors`, those of one ring suffice, and by default they are measured.
         pixel_size, units
             As for :meth:`from_images`.
         convergence_angle, inner, outer : float, optional
             In mrad: semi-angle of the probe, and radii of the segments (of all, or one for each).
-        width : float, optional
-            Degrees that a segment spans. By default neighbours in a ring touch.
+            With `rings` or `sectors` the radii are those of the detector, by default of the disc.
+        width : float or sequence of float, optional
+            Degrees that a segment spans. By default neighbours in a ring touch, and a single
+            segment in the centre is a disc.
         kikuchi : float, optional
             Azimuth of the Kikuchi line in degrees in the image's axes: that of g plus 90.
             Particles do not need it. By default it is guessed from the images, with a warning.
+        rings : int or sequence of float, optional
+            Number of equally wide rings, or the radii of all their edges in mrad.
+        sectors : int or sequence of int, optional
+            Number of sectors in a ring, or in each ring: ``[1, 4]`` is a disc within quadrants.
+        defocus_sign : {-1, 1}, optional
+            Whether the specimen lies mostly beyond (+1) or before (-1) the focus of the probe. The
+            images cannot tell a rotation from the opposite one, which mirrors the depths.
+        check_geometry : bool, default True
+            Whether the detection compares given azimuths, their order and the polarity with the
+            images. It corrects them, with a warning, where the images are sure.
 
         Raises
         ------
         TypeError, ValueError
             As for :meth:`from_images`, and if azimuths and images do not pair up, the directions
             are given twice or not at all, or fewer than two segments lie in the bright-field disc.
+            Also if the title of an image names a difference, such as "A-C" or "iDPC".
 
         Examples
         --------
@@ -164,11 +190,23 @@ class StereoPair(ViewStack):
         >>> two_rings = StereoPair.from_segments(images, [1, 1, 3, 3], [0, 180, 0, 180])
         >>> two_rings.incidence[:, 0].round(1).tolist()
         [8.7, -8.7, 26.2, -26.2]
+        >>> StereoPair.from_segments(images, sectors=4, convergence_angle=28).n_views
+        4
         """
         items = as_list(images)
         log = WarningLog(*items)
         if len(items) < 2:
             raise ValueError(f"at least two images are needed, got {len(items)}.")
+        check_defocus_sign(defocus_sign)
+        titles = segment_layout.read_titles(images, items)
+        is_rotation_open = np.size(azimuths) == 0
+        if rings is None and sectors is None and is_rotation_open and find_quadrants(titles):
+            sectors = 4
+        has_layout = rings is not None or sectors is not None
+        if has_layout:
+            items = segment_layout.sort_images(items, titles)
+        else:
+            segment_layout.warn_of_unsorted_quadrants(titles, azimuths)
         if is_series(items):
             settings = stereo_angle, azimuths, pixel_size, units
             each = partial(
@@ -178,24 +216,24 @@ class StereoPair(ViewStack):
                 outer=outer,
                 width=width,
                 kikuchi=kikuchi,
+                rings=rings,
+                sectors=sectors,
+                defocus_sign=defocus_sign,
+                check_geometry=check_geometry,
             )
             return over_time(lambda *frames: each(frames, *settings), items)
-        sectors = None
-        if stereo_angle is None:
-            sectors = segment_sectors(azimuths, convergence_angle, inner, outer, width)
-            items, sectors = drop_dark_segments(items, sectors)
-            disc_radius = float(np.mean(np.asarray(convergence_angle, float)))
-            stereo_angle, azimuths = sector_angles(sectors, disc_radius), sectors[:, 0].tolist()
-        elif any(radius is not None for radius in (convergence_angle, inner, outer, width)):
-            raise ValueError(
-                "give either stereo_angle or convergence_angle, inner and outer: it follows from "
-                "them."
-            )
-        incidence = segment_incidence(stereo_angle, azimuths, len(items))
+        radii = convergence_angle, inner, outer, width
+        detector = segment_layout.Detector(stereo_angle, azimuths, *radii)
+        if has_layout:
+            detector = segment_layout.lay_out(detector, len(items), rings, sectors)
+        items, incidence, outlines = segment_layout.locate_segments(detector, items)
         named = {f"images[{i}]": item for i, item in enumerate(items)}
         views = StereoPair(**stacked(named, pixel_size, units)).set_incidence(incidence, "tiltless")
-        if sectors is not None:
-            write_sectors(views, sectors, disc_radius)
+        if outlines is not None:
+            write_sectors(views, outlines, float(np.mean(np.asarray(convergence_angle, float))))
+        if is_rotation_open or check_geometry:
+            source = Source.OPEN if is_rotation_open else Source.GIVEN
+            segment_geometry.write_source(views, source, defocus_sign)
         if kikuchi is not None:
             views._write_kikuchi(checks.real_number(kikuchi, "kikuchi", "degrees"))
         return log.recorded_in(views, "from_segments")
@@ -205,6 +243,7 @@ class StereoPair(ViewStack):
         lazy = super().as_lazy(*args, **kwargs)
         if (source := source_of(self)) is not None:
             set_source(lazy, source)
+        lazy._ancestry = self._ancestry and replace(self._ancestry, lazy_data=None)
         return lazy
 
     def align(self, tilt_axis: float | None = None, min_inliers: int = 8) -> StereoPair:
@@ -424,8 +463,11 @@ class StereoPair(ViewStack):
             series: Any = MapSeries(self, each)
             return series
         self._check_images(1)
+        ancestry.check_files(self)
+        ancestry.warn_of_new_calibration(self)
         with checks.clock("Detecting the lines", show_progressbar):
-            maps: Any = self._specialised()._detect_lines(method, settings, show_progressbar)
+            views = segment_geometry.check_for_lines(self)
+            maps: Any = views._specialised()._detect_lines(method, settings, show_progressbar)
         return log.recorded_in(maps, "detect_dislocations")
 
     def _detect_lines(
@@ -498,7 +540,10 @@ class StereoPair(ViewStack):
             return series
         self._check_images(1)
         method = self._particle_method(method)
-        maps: Any = detected_particles(self, diameter, method, settings, show_progressbar)
+        ancestry.check_files(self)
+        ancestry.warn_of_new_calibration(self)
+        views = segment_geometry.check_for_particles(self)
+        maps: Any = detected_particles(views, diameter, method, settings, show_progressbar)
         return log.recorded_in(maps, "detect_particles")
 
     def _particle_method(self, method: str) -> str:
@@ -679,6 +724,8 @@ class StereoPair(ViewStack):
 
 class LazyStereoPair(LazySignal2D, StereoPair):
     """Lazy twin of :class:`StereoPair`: its views are a dask graph until computed."""
+
+    _repr_html_ = StereoPair._repr_html_
 
     def compute(self, *args: Any, **kwargs: Any) -> None:
         """Compute the views in place as HyperSpy does; a pair still stands for its scan."""

@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
@@ -19,11 +19,14 @@ from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps.few_views.origins import Origin
+from hyperspy_stereo.signals.steps.few_views.origins import Origin, release_source
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
 )
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.renewal.ancestry import Ancestry
 
 
 def grid_of(signal) -> dict:
@@ -86,6 +89,8 @@ AXIS_COLUMN = "Stereo.tilt_axis_column"
 # of its detector with two sizes, and x and y of the point of the band that is nearest the centre.
 APERTURES = "Stereo.Apertures"
 OUTLINES, BAND_CENTRE = f"{APERTURES}.outlines", f"{APERTURES}.band_centre"
+# In the metadata of recorded segments: where their azimuths come from.
+SEGMENT_GEOMETRY = "Stereo.SegmentGeometry"
 # In the metadata of a map of two views: the volume of cores that it shows.
 VOLUME = "Stereo.Detection.Volume"
 VOLUME_FRAME = f"{VOLUME}.transform", f"{VOLUME}.grid"
@@ -100,7 +105,6 @@ class ViewStack(SafeSaving, Signal2D):
     """
 
     _signal_type = ""
-    __reduce__ = reduced
     __copy__ = shallow_copy
     _additional_slicing_targets = [  # noqa: RUF012 (HyperSpy's own form)
         *Signal2D._additional_slicing_targets,
@@ -113,6 +117,7 @@ class ViewStack(SafeSaving, Signal2D):
     """For a signal type: an entry of the metadata, and the subclass that then does the work.
     Files of version 0.2 have light fields and their maps under the general types."""
     _origin: Origin | None = None
+    _ancestry: Ancestry | None = None
 
     def __init__(self, *args: Any, **kwds: Any) -> None:
         if args and isinstance(args[0], BaseSignal):  # with its calibration and metadata
@@ -126,8 +131,19 @@ class ViewStack(SafeSaving, Signal2D):
 
     def __deepcopy__(self, memo: dict) -> ViewStack:
         copy = super().__deepcopy__(memo)
-        copy._origin = self._origin
+        copy._origin, copy._ancestry = self._origin, self._ancestry
         return copy
+
+    def _deepcopy_with_new_data(self, data: Any = None, *args: Any, **kwargs: Any) -> ViewStack:
+        copy = super()._deepcopy_with_new_data(data, *args, **kwargs)
+        if np.shape(data) != self.data.shape:
+            release_source(copy)
+        return copy
+
+    def __reduce__(self) -> tuple:
+        origin = self._origin
+        state = {"_origin": origin} if origin is not None and origin.outlives_changes else None
+        return *reduced(self), state
 
     def _specialised(self) -> Any:
         """Return this signal, or the same as the subclass that its metadata call for."""
@@ -266,6 +282,8 @@ class ViewStack(SafeSaving, Signal2D):
         self._write_incidence(rows)
         if self.metadata.has_item(APERTURES):  # they would contradict the new directions
             del self.metadata.Stereo.Apertures
+        if self.metadata.has_item(SEGMENT_GEOMETRY):
+            del self.metadata.Stereo.SegmentGeometry
         return log.recorded_in(self, "set_incidence")
 
     def _write_incidence(self, rows: np.ndarray) -> None:
@@ -298,12 +316,16 @@ class ViewStack(SafeSaving, Signal2D):
         if args or kwargs or not several or wanted_by.partition(".")[0] == "hyperspy":
             return super().plot(*args, **kwargs)
         from hyperspy_stereo.plotting.overlay import plot_views
+        from hyperspy_stereo.signals.steps.cards import describe_rotation
 
         few = self.n_views <= 4
         views = self._views_array()
         shown = self._shown(np.asarray(views) if few else self._for_both_eyes(views))
         titles = [f"view {number}" for number in range(self.n_views)]
-        plot_views(shown, ("left", "right") if len(shown) == 2 else titles, *self._image_axes())
+        titles = ["left", "right"] if len(shown) == 2 else titles
+        figure = plot_views(shown, titles, *self._image_axes())
+        if rotation := describe_rotation(self):
+            figure.supxlabel(f"Rotated {rotation}", fontsize="small", color="black")
         return None
 
     @property
@@ -347,6 +369,7 @@ class ViewStack(SafeSaving, Signal2D):
         after = grid_of(target)
         if target.axes_manager.signal_dimension != 2 or after == before:
             return result
+        release_source(target)
         if is_tilted and axis_column is not None:
             slope, _, shift = pixel_map(before, after)[0]
             target.metadata.set_item(AXIS_COLUMN, float((axis_column - shift) / slope))
@@ -576,7 +599,7 @@ def _incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
 
 def _without_directions(signal):
     """Drop incidences and transform, which belong to image axes that were exchanged."""
-    directions = ("incidence", "angle", "kikuchi_direction", "Apertures")
+    directions = ("incidence", "angle", "kikuchi_direction", "Apertures", "SegmentGeometry")
     for name in (*directions, "view_transform", "view_grid", "tilt_axis_column"):
         if signal.metadata.has_item(f"Stereo.{name}"):
             delattr(signal.metadata.Stereo, name)

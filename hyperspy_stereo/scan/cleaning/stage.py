@@ -17,6 +17,7 @@ from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, with_scan_faults
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes
 from hyperspy_stereo.scan.cleaning.scan_faults import is_serpentine
 from hyperspy_stereo.scan.cleaning.survey import Survey, sample_of, spike_ceiling, survey_scan
+from hyperspy_stereo.scan.cleaning.validity import discs_agree
 from hyperspy_stereo.scan.dead_pixels import (
     find_dead_pixels,
     listed,
@@ -46,11 +47,13 @@ def clean_scan(
     descan: bool,
     clean: bool = True,
     step_nm: float | None = None,
+    like: CleanScan | None = None,
 ) -> CleanScan:
     """Find the disc and the faults of a scan in one pass; of a series or a pattern, its disc.
 
     Without `clean`, the faults only serve to find the disc, and none is corrected or named.
-    The step, if it is known, tells a moire from an image of the lattice.
+    The step, if it is known, tells a moire from an image of the lattice. Disc and descan are
+    not fitted precisely if a scan of the same raster that it is `like` has the same disc.
     """
     survey, stuck = _survey(stack, known_bad, clean) if stack.ndim == 4 else (None, None)
     mean = mean_pattern(stack) if survey is None else survey.mean
@@ -89,9 +92,13 @@ def clean_scan(
     parts = None
     if survey is not None and descan and max(stack.shape[:2]) >= MIN_DESCAN_SIDE:
         parts = parts_of(survey.sums, stack.shape[:2], bad, dark)
-    disc, plane = moving_disc(disc, parts, vacuum, filled(mean, bad) if survey else None)
-    steady = _steady_pattern(mean, parts, plane, bad)
-    disc, stretch = fit_ellipse(steady, disc)
+    if like is not None and discs_agree(disc, like.disc):
+        disc, stretch, plane = like.disc, like.stretch, like.descan
+        steady = _steady_pattern(mean, parts, plane, bad)
+    else:
+        disc, plane = moving_disc(disc, parts, vacuum, filled(mean, bad) if survey else None)
+        steady = _steady_pattern(mean, parts, plane, bad)
+        disc, stretch = fit_ellipse(steady, disc)
     if stretch is not None:
         excess = np.linalg.cond(stretch) - 1
         notes.append(f"The disc is {excess:.0%} longer than wide; directions are corrected for it.")

@@ -26,6 +26,7 @@ COMPARED_RADIUS, DETAIL_SIGMAS = 0.8, (0.05, 0.3)  # disc radii
 # The fraction of its detail by which the pattern of a part of one grain differs from that of the
 # whole, as a few lines strain a small part. From the development half of the proving ground.
 PART_SIDES, PART_DIFFERENCES = (8, 16, 32, 48), (0.75, 0.55, 0.35, 0.25)
+MAX_DISC_ERROR = 0.02  # disc radii
 MIN_DIFFERENCE = 0.005  # relative to the level of the disc; even discs differ by so much
 
 
@@ -37,6 +38,12 @@ def checksum_of_sample(stack: np.ndarray | Array) -> int:
         sample = np.asarray(stack[tuple(n // 2 for n in stack.shape[:-2])])
     shape = np.array(stack.shape, "<i8").tobytes()
     return zlib.crc32(np.nan_to_num(sample).astype("<f4").tobytes(), zlib.crc32(shape))
+
+
+def discs_agree(one: Disc, other: Disc) -> bool:
+    """Whether two fits may be of one disc, at one position on the detector."""
+    shift = np.hypot(*np.subtract(one.centre, other.centre))
+    return bool(shift + abs(one.radius - other.radius) < MAX_DISC_ERROR * one.radius)
 
 
 def images_agree(old: np.ndarray | None, new: np.ndarray | None) -> bool:

@@ -148,6 +148,23 @@ def with_differences(changed: Basis, signal: Diffraction4DStereo, new: CleanScan
     return changed | Basis.PATTERN | (Basis.RECORDING if is_rewritten else Basis.NOTHING)
 
 
+def adopt_disc(
+    signal: Diffraction4DStereo,
+    scan: CleanScan,
+    angle: float,
+    vacuum: str | None,
+    log: WarningLog,
+    show_progressbar: bool | None,
+) -> None:
+    """Write a new disc with the warnings of its `log`, and let the later steps follow it."""
+    scan_state.write_convergence_angle(signal, angle)
+    checksum = validity.checksum_of_sample(signal.data)
+    changed = with_differences(scan_basis.changes(signal, checksum), signal, scan)
+    write_disc(signal, scan, vacuum, changed)
+    log.recorded_in(signal, "calibrate_disc")
+    repeat_steps(signal, changed, checksum, show_progressbar)
+
+
 def write_disc(
     signal: Diffraction4DStereo, scan: CleanScan, vacuum: str | None, changed: Basis
 ) -> None:

@@ -82,6 +82,7 @@ STORED = {
     "calibrate_disc": (
         Stored("dead_pixels", Basis.PIXELS, map_of="detector"),
         Stored("Basis", Basis.DETECTOR),
+        Stored("calibrated_like", Basis.DETECTOR | Basis.RECORDING),
         Stored("Disc", Basis.DETECTOR),
         Stored("Disc.radius", Basis.DETECTOR, is_in_px=True),
         Stored("Disc.edge_width", Basis.DETECTOR, is_in_px=True),

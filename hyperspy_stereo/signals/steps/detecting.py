@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.detection.view_maps import (
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
+from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
 from hyperspy_stereo.threads import shared_threads
 from hyperspy_stereo.warning_classes import (
@@ -160,6 +161,7 @@ def dense_groups(views: ViewStack) -> ViewGroups | None:
 
 def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStack:
     """A lazy map and what travels with it, in one pass over the scan and not one for each."""
+    ancestry.check_files(maps)
     names = [n for n in ATTACHED if maps.metadata.has_item(f"Stereo.Detection.{n}")]
     signals = [maps.metadata.get_item(f"Stereo.Detection.{name}") for name in names]
     with progress(show_progressbar, SHORT):
@@ -301,6 +303,7 @@ def as_map(pair: ViewStack, line, boundary, detection: dict, removed=None) -> Vi
     for name, values in (("boundary", boundary), ("removed", removed)):
         if values is not None:
             result.metadata.set_item(f"Stereo.Detection.{name}", plain(values.reshape(shape), axes))
+    ancestry.hand_on(pair, result)
     return result
 
 

@@ -18,13 +18,15 @@ from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
 )
 
+MIN_SAME_LIKENESS = 0.8  # of views whose contrast is the same whatever their direction
+
 
 def segment_sectors(
     azimuths: Sequence[float],
     convergence_angle: float | None,
     inner: float | Sequence[float] | None,
     outer: float | Sequence[float] | None,
-    width: float | None,
+    width: float | Sequence[float] | None,
 ) -> np.ndarray:
     """Return azimuth and width in degrees, and both radii in disc radii, of each segment (V, 4)."""
     radii = {"convergence_angle": convergence_angle, "inner": inner, "outer": outer}
@@ -41,11 +43,17 @@ def segment_sectors(
         raise ValueError(
             f"inner and outer are one number for all segments or one for each of the {phi.size}."
         ) from error
+    widths = number_array(np.nan if width is None else width, "width").ravel()
+    if widths.size not in (1, phi.size):
+        raise ValueError(f"width is one number for all segments or one for each of the {phi.size}.")
     sectors = []
-    for azimuth, alpha, start, end in zip(phi, *rings, strict=True):
-        span = width
-        if span is None:  # neighbours touch
-            own = np.sort(phi[(rings[1] == start) & (rings[2] == end)] % 360)
+    for azimuth, span, alpha, start, end in zip(
+        phi, np.resize(widths, phi.size), *rings, strict=True
+    ):
+        own = np.sort(phi[(rings[1] == start) & (rings[2] == end)] % 360)
+        if len(own) == 1 and start == 0 and widths.size == 1 and rings[1].max() > 0:
+            span = 360.0  # a central disc
+        elif width is None:  # neighbours touch
             span = min(np.diff(own, append=own[0] + 360).min(), 180.0)
             if len(own) < 3:
                 warnings.warn(
@@ -87,19 +95,19 @@ def drop_dark_segments(images: list, sectors: np.ndarray) -> tuple[list, np.ndar
     return list(compress(images, is_lit)), sectors[is_lit]
 
 
-def sector_angles(sectors: np.ndarray, convergence_angle: float) -> list[float]:
+def sector_angles(sectors: np.ndarray, convergence_angle: float) -> np.ndarray:
     """Return the stereo angle of each sector in degrees: twice the mean inclination of its rays."""
     _, width, inner, outer = sectors.T
     edge, half_width = outer.clip(max=1), np.radians(width) / 2
     mean_radius = 2 / 3 * (edge**3 - inner**3) / (edge**2 - inner**2)
     centroid = convergence_angle * mean_radius * np.sin(half_width) / half_width
-    return np.rad2deg(2 * centroid / 1000).tolist()
+    return np.where(width < 360, np.rad2deg(2 * centroid / 1000), 0.0)
 
 
 def segment_incidence(
-    angles: float | Sequence[float], azimuths: Sequence[float], n_views: int
+    angles: float | Sequence[float] | np.ndarray, azimuths: Sequence[float], n_views: int
 ) -> np.ndarray:
-    """(V, 2) directions in mrad of segments, no two the same."""
+    """(V, 2) directions in mrad of segments, no two the same; a central disc has the angle 0."""
     phi = number_array(azimuths, "azimuths").ravel()
     if phi.size != n_views:
         raise ValueError(f"{n_views} images need {n_views} azimuths (degrees), got {phi.size}.")
@@ -113,7 +121,10 @@ def segment_incidence(
             stacklevel=3,
         )
     numbers = angles if isinstance(angles, Iterable) and np.ndim(angles) else [angles] * n_views
-    full = np.array(stereo_angles(numbers, stacklevel=4))
+    is_central = np.array([number == 0 for number in numbers])
+    is_central &= is_central.sum() == 1
+    full = np.zeros(len(is_central))
+    full[~is_central] = stereo_angles(compress(numbers, ~is_central), stacklevel=4)
     if full.size != n_views:
         raise ValueError(
             f"stereo_angle is one number for all segments or one for each; {n_views} images and "
@@ -121,7 +132,7 @@ def segment_incidence(
         )
     half, azimuth = np.deg2rad(full) / 2 * 1000, np.deg2rad(phi)
     incidence = half[:, None] * np.column_stack([np.cos(azimuth), np.sin(azimuth)])
-    distance = np.linalg.norm(incidence[:, None] - incidence, axis=2) + np.diag(half)
+    distance = np.linalg.norm(incidence[:, None] - incidence, axis=2) + np.eye(n_views)
     if distance.min() < 1e-5:
         first, second = np.unravel_index(distance.argmin(), distance.shape)
         raise ValueError(
@@ -211,11 +222,10 @@ def _kikuchi_azimuth(views: ViewStack) -> float | None:
     spread = np.linalg.svd(theta - theta.mean(axis=0), compute_uv=False)
     if len(theta) < 3 or spread[1] <= 0.1 * spread[0]:
         return None
-    # A mean correlation above 0.8 says that the contrast is the same whatever the direction.
     azimuth, likeness = None, 0.0
     if not views._lazy:
         azimuth, likeness = kikuchi_from_images(views._views_array(), theta)
-    if azimuth is None and likeness < 0.8:
+    if azimuth is None and likeness < MIN_SAME_LIKENESS:
         why = "these images do not show where it runs"
         if views._lazy:
             why = "lazy images are not searched for it (compute() them first)"

@@ -22,7 +22,7 @@ from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     take_frame,
 )
 from hyperspy_stereo.series.reading.modes import read_possible_modes
-from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load
+from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load_as_stored
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 
@@ -60,7 +60,7 @@ def open_pattern(source: Any) -> Any:
 def load_data_sets(path: Path, scan_shape: Sequence[int] | None = None) -> list[Signal2D]:
     """Return all images, stacks and scans of a file, without its spectra and Fourier transforms."""
     try:
-        data_sets = [load(path, navigation_shape=scan_shape)]
+        data_sets = [load_as_stored(path, scan_shape)]
     except SeveralDataSetsError as several:
         data_sets = several.signals
         for signal in data_sets:

@@ -85,14 +85,19 @@ def read_apertures(views: ViewStack, azimuth: float) -> tuple[np.ndarray, float 
     if views.metadata.get_item(APERTURES).shape == "ellipse":
         is_collected = is_in_ellipses(directions, outlines)
     else:
-        x, y, extent, width = outlines.T
-        inner = np.hypot(x, y) - extent / 2
-        sectors = np.column_stack([_azimuths(outlines[:, :2]), width, inner, inner + extent])
-        is_collected = is_in_sectors(directions, sectors)
+        is_collected = is_in_sectors(directions, read_sectors(views))
     band_centre = None
     if BAND_CENTRE in rows:
         band_centre = float(rotate_incidence(rows[BAND_CENTRE], -azimuth)[0, 1])
     return bin_apertures(is_collected), band_centre
+
+
+def read_sectors(views: ViewStack) -> np.ndarray:
+    """Return the sectors (V, 4) that `write_sectors` has noted."""
+    outlines = views._directions()[OUTLINES]
+    x, y, extent, width = outlines.T
+    inner = np.hypot(x, y) - extent / 2
+    return np.column_stack([_azimuths(outlines[:, :2]), width, inner, inner + extent])
 
 
 def _write(views: ViewStack, shape: str, outlines: np.ndarray, convergence_angle: float) -> None:

@@ -10,14 +10,15 @@ import numpy as np
 
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, as_map, detected, in_memory
-from hyperspy_stereo.signals.steps.few_views import segment_cores
+from hyperspy_stereo.signals.steps.few_views import segment_cores, segment_geometry
 from hyperspy_stereo.signals.steps.few_views.maps import map_with_volume
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.few_views.whole_scan import scan_of
 from hyperspy_stereo.signals.steps.segments import average_sides, with_same_contrast
-from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
+from hyperspy_stereo.signals.view_stack import SEGMENT_GEOMETRY, VOLUME, VOLUME_FRAME, ViewStack
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import WarningLog
 
@@ -69,6 +70,9 @@ class Detection:
         for image in views.data:
             checks.image_array(image, "a view")
             checks.finite_image(image, "a view")
+        if self.views._lazy:
+            views = segment_geometry.check_for_lines(views)
+        views = segment_geometry.with_true_polarity(views)
         pair = average_sides(views, azimuth)
         trial = pair.data, pair.view_geometry.offsets, pair._inside_scan()
         is_free_to_choose = "weights" not in self.settings
@@ -91,8 +95,12 @@ class Detection:
         record = {"method": light_field.LAYOUT, "threshold": light_field.THRESHOLD}
         maps = as_map(self.pair, pixels, da.zeros_like(pixels), record)
         maps._write_frame(*VOLUME_FRAME, np.eye(2, 3))
-        set_source(maps, self)
+        set_source(maps, self, outlives_changes=True)
+        ancestry.hand_on(self.pair, maps, self.views)
         return maps
+
+    def __reduce__(self) -> tuple:
+        return Detection, (self.pair, self.views, self.settings, self.band_azimuth)  # no scan
 
 
 @dataclass(frozen=True)
@@ -120,7 +128,8 @@ def _detect_in_task(
     images: np.ndarray,
 ) -> np.ndarray:
     blank_pair = pair.with_pixels(np.zeros_like(images[:2]))
-    return Detection(blank_pair, views.with_pixels(images), settings, band_azimuth).run(False).data
+    checked = segment_geometry.check_for_lines(views.with_pixels(images))
+    return Detection(blank_pair, checked, settings, band_azimuth).run(False).data
 
 
 def detect_lines(
@@ -171,11 +180,15 @@ def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
     """Return a deferred map in memory, with its volume and with all changes since."""
     assert maps._origin is not None
     log = WarningLog()
+    ancestry.check_files(maps)
     whole = maps._origin.source.run(show_progressbar)
     is_unchanged = source_of(maps) is not None
     result = maps._deepcopy_with_new_data(whole.data if is_unchanged else np.asarray(maps.data))
     result._lazy, result._origin = False, None
     result._assign_subclass()
+    has_planned_directions = np.array_equal(maps.incidence, maps._origin.source.pair.incidence)
+    if has_planned_directions and whole.metadata.has_item(SEGMENT_GEOMETRY):
+        _adopt_geometry(result, whole)
 
     record, found = result.metadata.Stereo.Detection, whole.metadata.Stereo.Detection
     frame = record.Volume.as_dictionary()
@@ -189,3 +202,13 @@ def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
     if result.metadata.has_item(VOLUME):
         record.Volume.add_dictionary(frame)
     return log.added_to(result, "detect_dislocations")
+
+
+def _adopt_geometry(maps: ViewStack, computed: ViewStack) -> None:
+    """Give a lazy map of segments the directions that were found when their images were read."""
+    maps._write_directions(computed._directions())
+    for name in (SEGMENT_GEOMETRY, "Stereo.Segments"):
+        if maps.metadata.has_item(name):
+            delattr(maps.metadata.Stereo, name.removeprefix("Stereo."))
+        if computed.metadata.has_item(name):
+            maps.metadata.set_item(name, computed.metadata.get_item(name).as_dictionary())

@@ -22,10 +22,14 @@ SETTINGS = "Stereo.incidence", "Stereo.geometry", "Stereo.Detection.threshold"
 
 @dataclass(frozen=True, eq=False)
 class Origin:
-    """The `source` of a signal, and the `stamp` that the signal had when it was made."""
+    """The `source` of a signal, and the `stamp` that the signal had when it was made.
+
+    A source that `outlives_changes` is still needed by a crop of the signal, or in another process.
+    """
 
     source: Any
     stamp: str
+    outlives_changes: bool = False
 
 
 def stamp_of(signal: ViewStack) -> str:
@@ -35,9 +39,15 @@ def stamp_of(signal: ViewStack) -> str:
     return digest_of([pixels, *settings])
 
 
-def set_source(signal: ViewStack, source: Any) -> None:
+def set_source(signal: ViewStack, source: Any, outlives_changes: bool = False) -> None:
     """Let a signal lead back to its source until it is changed."""
-    signal._origin = Origin(source, stamp_of(signal))
+    signal._origin = Origin(source, stamp_of(signal), outlives_changes)
+
+
+def release_source(signal: ViewStack) -> None:
+    """Free the memory of a source that a changed signal cannot use; it knows that it had one."""
+    if signal._origin is not None and not signal._origin.outlives_changes:
+        signal._origin = Origin(None, "")
 
 
 def source_of(signal: ViewStack) -> Any:

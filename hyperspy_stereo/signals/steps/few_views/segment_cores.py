@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import Any
 
 import numpy as np
@@ -17,9 +16,9 @@ from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import bears_text, rows_without_strips
 from hyperspy_stereo.signals.steps.few_views.apertures import has_apertures, read_apertures
+from hyperspy_stereo.signals.steps.few_views.segment_geometry import warn_of_guessed_band
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 DEFAULT_WEIGHTS = "segments-1"
 MIN_SIDE_PX = 32
@@ -36,13 +35,7 @@ def find_readable_band(views: ViewStack) -> float | None:
     if azimuth is None and views.n_views > 2 and not views._lazy:
         azimuth, _ = kikuchi_from_images(views._views_array(), views.incidence)
         if azimuth is not None:
-            warnings.warn(
-                f"The Kikuchi band is taken to run at {azimuth:.0f}° in the images. That guess can "
-                "be far off, which spoils the depths: give from_segments(kikuchi=...), the azimuth "
-                "of g plus 90°, or call calibrate_kikuchi() on the scan.",
-                CalibrationWarning,
-                stacklevel=6,
-            )
+            warn_of_guessed_band(azimuth)
     return azimuth if azimuth is not None and sides_alike(views.incidence, azimuth).any() else None
 
 

@@ -12,6 +12,7 @@ from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.joint_fit.planning import plan_reflections
 from hyperspy_stereo.multiview.notes.holder import Holder
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.steps.microscope import follow_defocus_sign
 from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of
 
 if TYPE_CHECKING:
@@ -37,8 +38,7 @@ def next_reflections(
             "These lines say nothing of their vectors yet: give what s.refine(lines) returns, or "
             "no lines."
         )
-    if defocus_sign not in (None, -1, 1):
-        raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
+    defocus_sign = follow_defocus_sign(scan, defocus_sign)
     if defocus_sign is not None and scan.metadata.has_item(scan_state.CRYSTAL):
         scan._calibrate_missing_angles(defocus_sign)
     foil = scan._calibrated_orientation()

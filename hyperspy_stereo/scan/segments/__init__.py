@@ -1,0 +1,1 @@
+"""What the images of a segmented detector tell about the detector itself."""

@@ -1,0 +1,171 @@
+"""From what a user says of a segmented detector to the sector of each image."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+from hyperspy.signals import BaseSignal
+
+from hyperspy_stereo.files.segment_titles import find_quadrants, is_derived, sort_by_title
+from hyperspy_stereo.signals.checks import number_array, real_number
+from hyperspy_stereo.signals.steps.segments import (
+    drop_dark_segments,
+    sector_angles,
+    segment_incidence,
+    segment_sectors,
+)
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+#: In the metadata of a stack of segments that `load` has made: the title of each image, in rows.
+TITLES = "Stereo.segment_titles"
+
+
+class Detector(NamedTuple):
+    """The arguments of `StereoPair.from_segments` that say where each segment lies."""
+
+    stereo_angle: Any
+    azimuths: Any
+    convergence_angle: Any
+    inner: Any
+    outer: Any
+    width: Any
+
+
+def locate_segments(
+    detector: Detector, images: list[Any]
+) -> tuple[list[Any], np.ndarray, np.ndarray | None]:
+    """Return the images within the disc, their incidences (V, 2), and their sectors if known."""
+    stereo_angle, azimuths, *radii = detector
+    if stereo_angle is not None:
+        if any(radius is not None for radius in radii):
+            raise ValueError(
+                "give either stereo_angle or convergence_angle, inner and outer: it follows from "
+                "them."
+            )
+        return images, segment_incidence(stereo_angle, azimuths, len(images)), None
+    images, sectors = drop_dark_segments(images, segment_sectors(azimuths, *radii))
+    angles = sector_angles(sectors, float(np.mean(detector.convergence_angle)))
+    return images, segment_incidence(angles, sectors[:, 0].tolist(), len(images)), sectors
+
+
+def read_titles(given: Any, images: Sequence[Any]) -> list[str]:
+    """Return the title of each image, or the name of its file; refuse differences of segments."""
+    titles = [_title_of(image) for image in images]
+    if isinstance(given, BaseSignal):
+        stored = str(given.metadata.get_item(TITLES, default="")).splitlines()
+        titles = stored if len(stored) == len(images) else [""] * len(images)
+    if derived := [title for title in titles if is_derived(title)]:
+        quadrants = ", ".join(titles[number] for number in find_quadrants(titles))
+        raise ValueError(
+            f"The images {', '.join(derived)} are differences of segments, or are computed from "
+            "those. Depths need the intensity of each segment: "
+            + (f"give only {quadrants}." if quadrants else "save and give those.")
+            + " hyperspy_stereo.load() takes them out of a Velox file."
+        )
+    return titles
+
+
+def _title_of(image: Any) -> str:
+    if not isinstance(image, BaseSignal):
+        return ""
+    known = image.metadata.get_item
+    return str(known("General.title") or known("General.original_filename", default=""))
+
+
+def warn_of_unsorted_quadrants(titles: Sequence[str], azimuths: Sequence[float]) -> None:
+    """Warn if azimuths go round the detector in even steps, and the titles of quadrants do not."""
+    quadrants = find_quadrants(titles)
+    if len(quadrants) != len(titles) or np.size(azimuths) != len(titles):
+        return
+    steps = np.diff(number_array(azimuths, "azimuths").ravel()[quadrants]) % 360
+    is_listed_in_order = quadrants == sorted(quadrants)
+    if not is_listed_in_order and not np.allclose(steps, 90):
+        warnings.warn(
+            f"The images are listed as {', '.join(titles)}, and get the azimuths in that order. If "
+            "these are meant for A, B, C and D, sort the images, or give sectors=4 with them.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+
+
+def sort_images(images: list[Any], titles: Sequence[str]) -> list[Any]:
+    """Return images in the order of the letters or numbers in their titles."""
+    return [images[number] for number in sort_by_title(titles)]
+
+
+def lay_out(
+    detector: Detector,
+    n_images: int,
+    rings: int | Sequence[float] | None,
+    sectors: int | Sequence[int] | None,
+) -> Detector:
+    """Return a detector with a value for each image; these are listed ring by ring."""
+    counts = _count_sectors(n_images, rings, sectors)
+    ring = np.repeat(np.arange(len(counts)), counts)
+    sector = np.concatenate([np.arange(count) for count in counts])
+    width = 360 / counts[ring]
+    given = number_array(detector.azimuths, "azimuths").ravel()
+    if given.size == 0:
+        angles = (sector + 0.5) * width
+    elif given.size == n_images:
+        angles = given
+    elif set(counts.tolist()) - {1} == {given.size}:
+        angles = given[sector]
+    else:
+        raise ValueError(
+            f"{given.size} azimuths were given for rings of {counts.tolist()} sectors. Give one "
+            "for each sector of a ring, or for each image; or none, to measure the rotation."
+        )
+    if detector.stereo_angle is not None:
+        is_by_ring = np.size(detector.stereo_angle) == len(counts)
+        stereo_angle = (
+            np.ravel(detector.stereo_angle)[ring] if is_by_ring else detector.stereo_angle
+        )
+        return detector._replace(stereo_angle=stereo_angle, azimuths=angles)
+    edges = _find_edges(detector, rings, len(counts))
+    if detector.width is not None:
+        width = np.where(counts[ring] == 1, width, detector.width)
+    return detector._replace(azimuths=angles, inner=edges[ring], outer=edges[ring + 1], width=width)
+
+
+def _find_edges(detector: Detector, rings: Any, n_rings: int) -> np.ndarray:
+    """Return the radii in mrad at which the rings begin, and at which the last one ends."""
+    if detector.convergence_angle is None:
+        raise TypeError(
+            "from_segments needs the semi-angle of the probe: give convergence_angle=... in mrad. "
+            "If the disc does not just fill the detector, give its inner and outer radius too."
+        )
+    if np.ndim(rings):
+        if detector.inner is not None or detector.outer is not None:
+            raise ValueError("give either the radii of all edges as rings, or inner and outer.")
+        return number_array(rings, "rings")
+    inner = 0.0 if detector.inner is None else detector.inner
+    outer = detector.convergence_angle if detector.outer is None else detector.outer
+    unit = "mrad, of the whole detector if rings or sectors are given"
+    first, last = real_number(inner, "inner", unit), real_number(outer, "outer", unit)
+    return np.linspace(first, last, n_rings + 1)
+
+
+def _count_sectors(n_images: int, rings: Any, sectors: Any) -> np.ndarray:
+    """Return the number of sectors in each ring, from the centre."""
+    n_rings = None if rings is None else np.size(rings) - 1 if np.ndim(rings) else rings
+    numbers = [*np.ravel([] if sectors is None else sectors), *([n_rings] * (rings is not None))]
+    if not all(isinstance(number, int | np.integer) and number > 0 for number in numbers):
+        raise ValueError(
+            f"rings={rings!r} and sectors={sectors!r} were given. Give the number of rings, or the "
+            "radii of their edges in mrad; and the number of sectors in a ring, or in each ring."
+        )
+    if np.ndim(sectors):
+        counts = np.array(sectors)
+    else:
+        per_ring = sectors or max(n_images // (n_rings or 1), 1)
+        counts = np.full(n_rings or max(n_images // per_ring, 1), per_ring)
+    if counts.sum() != n_images or n_rings not in (None, len(counts)):
+        raise ValueError(
+            f"rings={rings!r} and sectors={sectors!r} do not describe {n_images} images. Give for "
+            "example rings=4, sectors=4 for 16, or sectors=[1, 4] for a disc within quadrants."
+        )
+    return counts
