@@ -179,7 +179,7 @@ TABLE = {
     "rebinned to oblong pixels after calibration": (
         lambda: calibrated().rebin(scale=(1, 1, 2, 1)).virtual_stereo(rotation=0.0),
         ValueError,
-        "not calibrated",
+        "no threshold gives a round outline",
     ),
     "scan of 1 x N": (
         lambda: scan(shape=(1, 8)).calibrate_disc(60).calibrate_rotation(),

@@ -18,12 +18,12 @@ from hyperspy_stereo.lines.detection.view_maps import Removed
 from hyperspy_stereo.provenance import record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
-from hyperspy_stereo.signals.steps.cards import show_views
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
 from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
 from hyperspy_stereo.signals.steps.overview import describe_scan
+from hyperspy_stereo.signals.steps.showing.cards import show_views
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,

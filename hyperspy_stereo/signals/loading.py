@@ -27,15 +27,15 @@ from hyperspy_stereo.files.pictures import (
     without_previews,
 )
 from hyperspy_stereo.files.recording import Recording, positive_number
-from hyperspy_stereo.files.segment_titles import find_quadrants
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.provenance import name_sources, source_files
+from hyperspy_stereo.scan.segments.titles import find_quadrants
 from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, ENERGY_LIMITS_KEV
-from hyperspy_stereo.signals.steps.segment_layout import TITLES
+from hyperspy_stereo.signals.steps.few_views.segment_layout import TITLES
 from hyperspy_stereo.warning_classes import WarningLog
 
 SCAN_TYPE = "Diffraction4D-Stereo"
@@ -116,25 +116,26 @@ def load(
     >>> s = load("scan.mib", navigation_shape=(256, 256))  # doctest: +SKIP
     >>> s = load("pattern_*.tif", navigation_shape=(64, 48))  # doctest: +SKIP
     """
-    try:
-        return load_as_stored(filename, navigation_shape, lazy, **reader_arguments)
-    except SeveralDataSetsError as several:
-        quadrants = _stack_quadrants(several.signals)
-        if quadrants is None:
-            raise
-        return quadrants
-
-
-def load_as_stored(
-    filename: str | Path | Sequence[str | Path],
-    navigation_shape: Sequence[int] | None = None,
-    lazy: bool = True,
-    **reader_arguments: object,
-) -> Any:
-    """Do as `load`, but choose none of the images of a segmented detector."""
     log = WarningLog()
     paths = _paths(filename)
-    loaded = _load(paths, navigation_shape, lazy, reader_arguments)
+    try:
+        loaded = _load(paths, navigation_shape, lazy, reader_arguments)
+    except SeveralDataSetsError as several:
+        loaded = _stack_quadrants(several.signals) if len(paths) == 1 else None
+        if loaded is None:
+            raise
+    return _with_record(loaded, paths, log)
+
+
+def load_as_stored(path: Path, navigation_shape: Sequence[int] | None) -> Any:
+    """Do as `load`, but choose none of the images of a segmented detector."""
+    log = WarningLog()
+    paths = _paths(path)
+    return _with_record(_load(paths, navigation_shape, True, {}), paths, log)
+
+
+def _with_record(loaded: Any, paths: list[Path], log: WarningLog) -> Any:
+    """Give what was loaded the names of its files, and the warnings of its loading."""
     if hasattr(loaded, "axes_manager") and (len(paths) > 1 or not source_files(loaded.metadata)):
         name_sources(loaded, paths)
     return log.added_to(loaded, "load")

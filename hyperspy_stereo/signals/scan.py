@@ -25,15 +25,17 @@ from hyperspy_stereo.scan.kernels import sum_under
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import ancestry, renewing, reusing, scan_basis, scan_slices
+from hyperspy_stereo.signals.renewal import ancestry, renewing, scan_basis, scan_slices
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps import calibrating, cards, light_field, microscope, projecting
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.few_views.apertures import write_virtual_apertures
 from hyperspy_stereo.signals.steps.few_views.whole_scan import link_to_scan
 from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused
+from hyperspy_stereo.signals.steps.settings import microscope, reusing
+from hyperspy_stereo.signals.steps.showing import cards
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
@@ -878,7 +880,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         and Kikuchi band beside the refocused image. It needs no calibration, and writes none.
         After ``%matplotlib widget``, or with any argument, it is HyperSpy's plot.
         """
-        from hyperspy_stereo.signals.steps.first_look import plot_scan
+        from hyperspy_stereo.signals.steps.showing.first_look import plot_scan
 
         plot_scan(self, partial(super().plot, *args, **kwargs), is_plain=not (args or kwargs))
 
@@ -1026,6 +1028,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
     def _calibrate_for_views(self, has_own_rotation: bool, show_progressbar: bool | None) -> None:
         """Calibrate what virtual views need, as `reconstruct` does."""
+        projecting.image_axes(self)  # refuses wrong steps before the scan is read
         is_new = not self.metadata.has_item(scan_state.DISC)
         self._require_disc(show_progressbar)
         if is_new:
@@ -1293,6 +1296,6 @@ class LazyDiffraction4DStereo(LazySignal2D, Diffraction4DStereo):
 
     def plot(self, *args: Any, **kwargs: Any) -> None:
         """Show the scan: see :meth:`Diffraction4DStereo.plot`."""
-        from hyperspy_stereo.signals.steps.first_look import plot_scan
+        from hyperspy_stereo.signals.steps.showing.first_look import plot_scan
 
         plot_scan(self, partial(super().plot, *args, **kwargs), is_plain=not (args or kwargs))

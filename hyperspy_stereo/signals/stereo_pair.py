@@ -12,21 +12,21 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
-from hyperspy_stereo.files.segment_titles import find_quadrants
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.scan.segments.titles import find_quadrants
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
-from hyperspy_stereo.signals.steps import segment_layout, tomograms
-from hyperspy_stereo.signals.steps.cards import show_views
+from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
-from hyperspy_stereo.signals.steps.few_views import segment_geometry
+from hyperspy_stereo.signals.steps.few_views import segment_geometry, segment_layout
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source
-from hyperspy_stereo.signals.steps.microscope import check_defocus_sign
 from hyperspy_stereo.signals.steps.segments import with_same_contrast
+from hyperspy_stereo.signals.steps.settings.microscope import check_defocus_sign
+from hyperspy_stereo.signals.steps.showing.cards import show_views
 from hyperspy_stereo.signals.steps.stacking import as_list, stacked
 from hyperspy_stereo.signals.steps.tilting.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time

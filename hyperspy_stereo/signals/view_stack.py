@@ -316,7 +316,7 @@ class ViewStack(SafeSaving, Signal2D):
         if args or kwargs or not several or wanted_by.partition(".")[0] == "hyperspy":
             return super().plot(*args, **kwargs)
         from hyperspy_stereo.plotting.overlay import plot_views
-        from hyperspy_stereo.signals.steps.cards import describe_rotation
+        from hyperspy_stereo.signals.steps.showing.cards import describe_rotation
 
         few = self.n_views <= 4
         views = self._views_array()

@@ -10,8 +10,8 @@ from hyperspy_stereo.scan.detectors import default_radius
 from hyperspy_stereo.signals.checks import progress, real_number
 from hyperspy_stereo.signals.scan_state import read
 from hyperspy_stereo.signals.steps.calibrating import clear_slit, line_of_detectors
-from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 from hyperspy_stereo.signals.steps.projecting import scan_rotation
+from hyperspy_stereo.signals.steps.showing.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.detector_pair import LARGEST, DetectorPair, LiveViews
 from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 

@@ -14,7 +14,7 @@ from hyperspy_stereo.plotting import overlay
 from hyperspy_stereo.plotting.annotated.palette import UNNAMED, colour_of_vector
 from hyperspy_stereo.plotting.network_scene import for_both_eyes
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
-from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
+from hyperspy_stereo.signals.steps.showing.display import displayed_views, pixel_scale
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines

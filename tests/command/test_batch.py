@@ -22,7 +22,7 @@ from hyperspy_stereo.plotting.report.page import PAGE
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-REPORT = PAGE.format(title="", style="", sources="From a test", sections="")
+REPORT = PAGE.format(title="", style="", specimen="", sources="From a test", sections="")
 
 
 def counted_lines(job):

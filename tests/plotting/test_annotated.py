@@ -22,7 +22,7 @@ from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, place_axis_na
 from hyperspy_stereo.plotting.annotated.left_out import without_wedge
 from hyperspy_stereo.plotting.renderers.ipyvolume_view import ATLAS_CELLS
 from hyperspy_stereo.plotting.report.miller import vector_text
-from hyperspy_stereo.signals.steps import first_look
+from hyperspy_stereo.signals.steps.showing import first_look
 
 SIDE = 128
 

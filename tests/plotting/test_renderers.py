@@ -179,9 +179,12 @@ def test_png_of_the_browser_is_written_when_it_comes(network, tmp_path):
     view.widget
     view.save_png(tmp_path / "a.png", source="browser")
     assert not (tmp_path / "a.png").exists()
-    sent = base64.b64encode(b"picture").decode()
+    Image.new("RGB", (600, 400), "red").save(screenshot := io.BytesIO(), "png")
+    sent = base64.b64encode(screenshot.getvalue()).decode()
     view.figure._screenshot_handlers(f"data:image/png;base64,{sent}")
-    assert (tmp_path / "a.png").read_bytes() == b"picture"
+    saved = np.array(Image.open(tmp_path / "a.png").convert("RGB"))
+    assert (saved[:, :600] == (255, 0, 0)).all()
+    assert len(np.unique(saved[:, 600:].reshape(-1, 3), axis=0)) > 100  # the colour bar
 
 
 def test_wrong_names_and_sources_are_explained(network, tmp_path):

@@ -21,6 +21,7 @@ from hyperspy_stereo import (
     load,
 )
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.lines.detection.polarity import Polarity
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
@@ -285,7 +286,7 @@ def test_a_folder_of_patterns_is_indexed_and_tells_a_wrong_lattice(folder):
 
 
 def test_one_image_of_the_opposite_contrast_is_doubted(read, monkeypatch):
-    ratios = iter([0.6, 1.5, 0.65])
-    monkeypatch.setattr("hyperspy_stereo.series.reading.modes.in_threads", lambda *_: list(ratios))
+    measured = [Polarity(True, 0.8), Polarity(False, -0.4), Polarity(True, 0.7)]
+    monkeypatch.setattr("hyperspy_stereo.series.reading.modes.in_threads", lambda *_: measured)
     with pytest.warns(ImageQualityWarning, match="mode of image 2 .* seems to be the opposite"):
         read(pair([*TILTS, (15, 0)]))

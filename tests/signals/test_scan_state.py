@@ -170,8 +170,10 @@ def test_one_pattern_keeps_its_own_centre(calibrated):
 
 def test_mirrored_disc_is_forgotten(calibrated):
     mirrored = calibrated.isig[::-1, :]
-    with pytest.raises(ValueError, match="calibrate_disc"):
-        mirrored.virtual_stereo(direction=0.0, rotation=0.0)
+    assert not mirrored.metadata.has_item("Stereo.Disc")
+    x, y = mirrored.virtual_stereo(direction=0.0, rotation=0.0).metadata.Stereo.Disc.centre
+    unmirrored = calibrated.data.shape[3] - 1 - x, y
+    np.testing.assert_allclose(unmirrored, calibrated.metadata.Stereo.Disc.centre, atol=0.1)
 
 
 def test_views_of_a_crop_are_crops_of_the_views(calibrated):
@@ -298,7 +300,8 @@ def test_mean_pattern_is_that_of_numpy(calibrated):
 def test_rotated_data_forget_their_calibration(calibrated, change):
     signal = calibrated.deepcopy().calibrate_rotation(20.0)
     changed = change(signal)
-    with pytest.raises(ValueError, match="calibrate"):
+    assert not changed.metadata.has_item("Stereo.Disc")
+    with pytest.raises(ValueError, match=r"calibrate|are exchanged"):  # it is too small for that
         changed.virtual_stereo(direction=0.0)
     assert changed.metadata.get_item("Stereo.scan_rotation") is None
 

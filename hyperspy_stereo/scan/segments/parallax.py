@@ -61,6 +61,9 @@ class ParallaxScorer:
         detail = fine - coarse
         detail /= np.maximum(np.linalg.norm(detail, axis=(1, 2), keepdims=True), 1e-30)
         spectra = fft.fft2(detail)
+        # An image may show dark what the first one shows bright.
+        with_first = fft.ifft2(spectra[0].conj() * spectra).real
+        spectra[with_first.max(axis=(1, 2)) < -with_first.min(axis=(1, 2))] *= -1
         shifts = np.arange(-UPSAMPLING * self._radius, UPSAMPLING * self._radius + 1) / UPSAMPLING
         down, across = (
             np.exp(2j * np.pi * np.outer(shifts, fft.fftfreq(size))).astype(np.complex64) / size

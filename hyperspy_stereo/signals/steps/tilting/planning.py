@@ -12,7 +12,7 @@ from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.joint_fit.planning import plan_reflections
 from hyperspy_stereo.multiview.notes.holder import Holder
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.steps.microscope import follow_defocus_sign
+from hyperspy_stereo.signals.steps.settings.microscope import follow_defocus_sign
 from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from dask.utils import format_bytes
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.signals.steps import microscope
+from hyperspy_stereo.signals.steps.settings import microscope
 from hyperspy_stereo.signals.view_stack import INCIDENCE, SEGMENT_GEOMETRY, ViewStack
 from hyperspy_stereo.summaries import html_card
 from hyperspy_stereo.warning_classes import warnings_of
@@ -33,7 +33,7 @@ SEGMENT_SOURCES = {
 
 def show_scan(scan: Signal2D) -> str:
     """Return the HTML of a scan: what was given, what was measured, and what is in doubt."""
-    from hyperspy_stereo.plotting.thumbnails import draw_images
+    from hyperspy_stereo.plotting.annotated.thumbnails import draw_images
 
     axes, known = scan.axes_manager, scan.metadata.get_item
     step = scan_state.stated_step_nm(scan)
@@ -55,7 +55,7 @@ def show_scan(scan: Signal2D) -> str:
 
 def show_views(views: ViewStack) -> str | None:
     """Return the HTML of some views or of their map; None if they are no stack of images."""
-    from hyperspy_stereo.plotting.thumbnails import draw_images, sample_image
+    from hyperspy_stereo.plotting.annotated.thumbnails import draw_images, sample_image
 
     axes, known = views.axes_manager, views.metadata.get_item
     if axes.signal_dimension != 2 or axes.navigation_dimension > 1:
@@ -131,7 +131,7 @@ def _describe_focus(scan: Signal2D) -> str:
 
 def _images_of_scan(scan: Signal2D) -> dict[str, np.ndarray]:
     """Return the mean pattern and an image of the scan, as far as they are in memory."""
-    from hyperspy_stereo.plotting.thumbnails import sample_image
+    from hyperspy_stereo.plotting.annotated.thumbnails import sample_image
 
     pattern = scan.metadata.get_item("Stereo.Disc.pattern")
     image = scan.metadata.get_item("Stereo.Cleaning.bright_field")

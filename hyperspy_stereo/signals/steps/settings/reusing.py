@@ -14,7 +14,8 @@ from hyperspy_stereo.scan.cleaning.validity import discs_agree, patterns_agree
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.signals.steps import calibrating, microscope
+from hyperspy_stereo.signals.steps import calibrating
+from hyperspy_stereo.signals.steps.settings import microscope
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from hyperspy.signals import BaseSignal
 
-from hyperspy_stereo.files.segment_titles import find_quadrants, is_derived, sort_by_title
+from hyperspy_stereo.scan.segments.titles import find_quadrants, is_derived, sort_by_title
 from hyperspy_stereo.signals.checks import number_array, real_number
 from hyperspy_stereo.signals.steps.segments import (
     drop_dark_segments,

@@ -104,8 +104,8 @@ def refuse_unknown_angle(scan: Signal2D, defocus_sign: int | None = None) -> Non
     """Raise an error that lists all that is missing, if the convergence angle cannot be known."""
     if not scan.metadata.has_item(CONVERGENCE_ANGLE) and not scan_state.stated_mrad_per_px(scan):
         raise ValueError(
-            f"{describe_missing(list_missing(scan, defocus_sign))} Only the angle is needed to go "
-            "on, and calibrate_disc(convergence_angle=...) takes it too."
+            f"{describe_missing(list_missing(scan, defocus_sign))} To go on, give "
+            "convergence_angle at least; calibrate_disc(convergence_angle=...) takes it too."
         )
 
 
