@@ -87,10 +87,12 @@ def test_it_asks_for_the_disc_first():
 
 
 @pytest.mark.slow
-def test_it_asks_for_the_rotation_next():
+def test_it_measures_the_rotation_next():
     s = Diffraction4DStereo(simulated().stack).calibrate_disc(60, vacuum=simulated().vacuum)
-    with pytest.raises(ValueError, match="calibrate_rotation"):
+    with pytest.warns(UserWarning, match="may be mirrored"):
         s.interactive_stereo()
+    error = s.metadata.Stereo.scan_rotation - simulated().scan_rotation
+    assert abs((error + 90) % 180 - 90) < 10
 
 
 def test_it_starts_where_virtual_stereo_looks(initial, scan):

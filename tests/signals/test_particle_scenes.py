@@ -70,8 +70,13 @@ def test_hot_pixels_do_not_set_the_size(images):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_azimuths_the_other_way_round_are_noticed_in_thin_specimens(seed):
+    backwards = made(seed), 3.0, [45, 315, 225, 135], PIXEL, "nm"
+    with pytest.warns(UserWarning) as said:
+        StereoPair.from_segments(*backwards).detect_particles()
+    assert "the order of the segments" in str(said[0].message)
+    views = StereoPair.from_segments(*backwards, check_geometry=False)
     with pytest.warns(UserWarning, match="do not fit the directions"):
-        cloud = cloud_of(made(seed), [45, 315, 225, 135])
+        cloud = views.detect_particles().reconstruct()
     # The correction is smaller than the directions themselves.
     given = np.linalg.norm(segment_incidence(3.0))
     assert np.linalg.norm(cloud.info["view_slopes_mrad"]) < given
