@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import warnings
 import weakref
 from collections.abc import Iterable, Iterator, Mapping
@@ -82,6 +83,18 @@ def defer_warnings() -> Iterator[WarningLog]:
     finally:
         _is_deferring.reset(outer_state)
         _open_logs.reset(outer_logs)
+
+
+def warn_user(message: str, category: type[RecordedWarning]) -> None:
+    """Warn from the user's own line, however deep the step is; one call shows a message once."""
+    logs = [log for reference in _open_logs.get() if (log := reference()) is not None]
+    if any(message in log.categories for log in logs):
+        category(message)  # which the logs of inner steps must still record
+        return
+    frame, stacklevel = inspect.currentframe(), 1
+    while frame is not None and frame.f_globals.get("__name__", "").startswith(f"{__package__}."):
+        frame, stacklevel = frame.f_back, stacklevel + 1
+    warnings.warn(message, category, stacklevel=stacklevel)
 
 
 def warnings_of(source: Any) -> list[str]:

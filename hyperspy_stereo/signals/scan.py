@@ -43,6 +43,7 @@ from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
+    warn_user,
     warnings_of,
     withdraw_warnings,
 )
@@ -408,7 +409,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 flip, source = shown_flip, "measured"
             angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
             if defocus_sign is None:
-                warnings.warn(calibrating.MAY_BE_MIRRORED, CalibrationWarning, stacklevel=2)
+                warn_user(calibrating.MAY_BE_MIRRORED, CalibrationWarning)
         if source == "assumed" and shown_flip == flip:
             source = "measured"
         scan_state.write(self, scan_rotation=angle, scan_rotation_sigma=sigma)

@@ -13,7 +13,13 @@ import pytest
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.simulation.files import write_mib
-from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of, warnings_of
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+    doubts_of,
+    warn_user,
+    warnings_of,
+)
 
 KNOWN = {"beam_energy": 200, "convergence_angle": 60, "step": 3.0, "defocus_sign": 1}
 
@@ -31,6 +37,16 @@ def scan():
 
 def refuse_to_compute(*_, **__):
     raise AssertionError("A lazy array was read.")
+
+
+def test_a_doubt_is_shown_once_in_a_call_and_recorded_by_each_of_its_steps():
+    outer = WarningLog()
+    with pytest.warns(CalibrationWarning) as said:
+        warn_user("In doubt.", CalibrationWarning)
+        inner = WarningLog()
+        warn_user("In doubt.", CalibrationWarning)
+    assert [warning.filename for warning in said] == [__file__]
+    assert inner.messages == ["In doubt."] and outer.messages
 
 
 def test_one_message_lists_all_that_is_missing():

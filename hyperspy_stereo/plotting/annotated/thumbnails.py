@@ -47,12 +47,12 @@ def draw_lines(network: DislocationNetwork) -> bytes:
     figure = new_figure(2.3, 0.7 + 1.3 * len(panels), layout="constrained")
     extents = np.ptp(points, axis=0).clip(min=1e-9)
     heights = [np.clip(extents[axis] / extents[0], 0.3, 1.5) for axis in panels.values()]
-    axes = figure.subplots(len(panels), squeeze=False, sharex=True, height_ratios=heights)[:, 0]
+    axes = figure.subplots(len(panels), squeeze=False, height_ratios=heights)[:, 0]
     for ax, (title, vertical) in zip(axes, panels.items(), strict=True):
         drawn = LineCollection(list(pieces[..., [0, vertical]]), linewidths=1, clim=limits)
         drawn.set_array(pieces[..., 2].mean(axis=1))
         ax.add_collection(drawn)
-        ax.autoscale()
+        ax.autoscale()  # the limits only grow to equal scales, so that no line is cut off
         ax.invert_yaxis()
         ax.set_aspect("equal", "datalim")
         ax.set_title(title, fontsize=FONT_SIZE, pad=3)

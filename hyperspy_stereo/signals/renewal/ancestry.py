@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 import weakref
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
@@ -12,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.source_files import file_stamps, is_in_memory
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -91,12 +90,11 @@ def warn_of_new_calibration(views: ViewStack) -> None:
         if not np.allclose(old, present.get(name, old), rtol=TOLERANCE)
     ]
     if changed:
-        warnings.warn(
+        warn_user(
             "The calibration of the scan has changed since these views were made (its "
             f"{', '.join(changed)}), and they keep the earlier one. To use the new one, call "
             "virtual_stereo() again, and repeat the steps after it.",
             CalibrationWarning,
-            stacklevel=3,
         )
 
 

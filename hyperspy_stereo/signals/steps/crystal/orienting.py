@@ -28,7 +28,7 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -124,7 +124,7 @@ def hand_on_crystal(scan: Signal2D, views: Signal2D, rotation: float, flip: bool
 def warn_of_unknown_flip(scan: Signal2D) -> None:
     """Warn if the flip of the detector was neither given nor measured."""
     if scan_state.flip_source(scan) == "assumed":
-        warnings.warn(FLIP_UNKNOWN, CalibrationWarning, stacklevel=4)
+        warn_user(FLIP_UNKNOWN, CalibrationWarning)
 
 
 def checked_foil(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from enum import StrEnum, auto
 
 import numpy as np
@@ -29,7 +28,7 @@ from hyperspy_stereo.signals.view_stack import (
     ViewStack,
 )
 from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, warn_user
 
 MIN_SIDE_PX, MAX_SIDE_PX = 32, 256  # of the part of the images that is compared
 MAX_PARTICLE_SIDE_PX = 384
@@ -125,11 +124,10 @@ def with_true_polarity(views: ViewStack) -> ViewStack:
     images = _middle_of(views, 2 * MAX_SIDE_PX, 1)
     if images is None or not amplifiers.are_inverted(images):
         return views
-    warnings.warn(
+    warn_user(
         "The images of the segments are inverted: their noise is larger where they are darker. "
         "Their negatives are used. Check the polarity of the amplifiers, or of the export.",
         ImageQualityWarning,
-        stacklevel=6,
     )
     values = views.data.astype(np.float32)
     upright = views._deepcopy_with_new_data(values.max() + values.min() - values)
@@ -313,4 +311,4 @@ def warn_of_guessed_band(azimuth: float) -> None:
 
 
 def _warn(message: str) -> None:
-    warnings.warn(message, CalibrationWarning, stacklevel=6)
+    warn_user(message, CalibrationWarning)

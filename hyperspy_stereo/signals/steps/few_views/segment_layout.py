@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -17,7 +16,7 @@ from hyperspy_stereo.signals.steps.segments import (
     segment_incidence,
     segment_sectors,
 )
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 #: In the metadata of a stack of segments that `load` has made: the title of each image, in rows.
 TITLES = "Stereo.segment_titles"
@@ -83,11 +82,10 @@ def warn_of_unsorted_quadrants(titles: Sequence[str], azimuths: Sequence[float])
     steps = np.diff(number_array(azimuths, "azimuths").ravel()[quadrants]) % 360
     is_listed_in_order = quadrants == sorted(quadrants)
     if not is_listed_in_order and not np.allclose(steps, 90):
-        warnings.warn(
+        warn_user(
             f"The images are listed as {', '.join(titles)}, and get the azimuths in that order. If "
             "these are meant for A, B, C and D, sort the images, or give sectors=4 with them.",
             CalibrationWarning,
-            stacklevel=3,
         )
 
 

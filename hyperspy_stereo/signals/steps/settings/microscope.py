@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -10,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of
+from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -114,18 +113,17 @@ def warn_of_unknown_step(scan: Signal2D, defocus_sign: int | None) -> None:
     missing = list_missing(scan, defocus_sign)
     if "step" in missing:
         message = f"All lengths will be in pixels. {describe_missing(missing)}"
-        warnings.warn(message, CalibrationWarning, stacklevel=3)
+        warn_user(message, CalibrationWarning)
 
 
 def read_angle_from_axes(scan: Signal2D, radius_px: float) -> float:
     """Return the semi-angle that the scale of the detector gives a disc, and say so."""
     angle = check_semi_angle(radius_px * scan_state.stated_mrad_per_px(scan))
-    warnings.warn(
+    warn_user(
         f"The convergence semi-angle is taken to be {angle:.3g} mrad, from the scale of the "
         "detector axes; all depths follow it. If you know better, call "
         "s.set_microscope_parameters(convergence_angle=...).",
         CalibrationWarning,
-        stacklevel=4,
     )
     return angle
 

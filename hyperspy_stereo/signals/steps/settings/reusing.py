@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -20,6 +19,7 @@ from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
     defer_warnings,
+    warn_user,
     warnings_of,
     withdraw_warnings,
     write_warnings,
@@ -101,11 +101,10 @@ def _reuse_rotation(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -> 
     with defer_warnings() as trial:
         defocus, _ = calibrating.check_rotation(scan, rotation, flip, False)
     if trial.messages:
-        warnings.warn(
+        warn_user(
             f"The rotation of the earlier scan, {rotation:.0f} degrees, does not fit this scan, "
             "and is measured anew. Was the scan direction changed?",
             CalibrationWarning,
-            stacklevel=4,
         )
         scan.calibrate_rotation(show_progressbar=False)
         return
