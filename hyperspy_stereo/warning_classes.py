@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 import warnings
 import weakref
 from collections.abc import Iterable, Iterator, Mapping
@@ -36,6 +37,8 @@ class WarningLog:
         self.messages = [message for each in inputs for message in warnings_of(each)]
         #: The class of each message that was given while the log existed.
         self.categories: dict[str, type[Warning]] = {}
+        #: The identity of the frame of the step.
+        self.opened_in = id(sys._getframe(1))
         still_open = [log for log in _open_logs.get() if log() is not None]
         _open_logs.set((*still_open, weakref.ref(self)))
 
@@ -87,14 +90,16 @@ def defer_warnings() -> Iterator[WarningLog]:
 
 def warn_user(message: str, category: type[RecordedWarning]) -> None:
     """Warn from the user's own line, however deep the step is; one call shows a message once."""
-    logs = [log for reference in _open_logs.get() if (log := reference()) is not None]
-    if any(message in log.categories for log in logs):
-        category(message)  # which the logs of inner steps must still record
-        return
-    frame, stacklevel = inspect.currentframe(), 1
+    frame, callers = inspect.currentframe(), []
     while frame is not None and frame.f_globals.get("__name__", "").startswith(f"{__package__}."):
-        frame, stacklevel = frame.f_back, stacklevel + 1
-    warnings.warn(message, category, stacklevel=stacklevel)
+        callers.append(id(frame))
+        frame = frame.f_back
+    logs = [log for reference in _open_logs.get() if (log := reference()) is not None]
+    # The log of a step that has failed lives on in its traceback, and is none of this call.
+    if any(log.opened_in in callers and message in log.categories for log in logs):
+        category(message)  # which the logs of inner steps must still record
+    else:
+        warnings.warn(message, category, stacklevel=len(callers) + 1)
 
 
 def warnings_of(source: Any) -> list[str]:

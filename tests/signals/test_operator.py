@@ -15,9 +15,7 @@ from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.simulation.files import write_mib
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
-    WarningLog,
     doubts_of,
-    warn_user,
     warnings_of,
 )
 
@@ -37,16 +35,6 @@ def scan():
 
 def refuse_to_compute(*_, **__):
     raise AssertionError("A lazy array was read.")
-
-
-def test_a_doubt_is_shown_once_in_a_call_and_recorded_by_each_of_its_steps():
-    outer = WarningLog()
-    with pytest.warns(CalibrationWarning) as said:
-        warn_user("In doubt.", CalibrationWarning)
-        inner = WarningLog()
-        warn_user("In doubt.", CalibrationWarning)
-    assert [warning.filename for warning in said] == [__file__]
-    assert inner.messages == ["In doubt."] and outer.messages
 
 
 def test_one_message_lists_all_that_is_missing():
@@ -188,3 +176,14 @@ def test_an_estimate_stands_with_the_doubt_that_voids_it():
         lines = bare_scan().set_microscope_parameters(200, 60, 3.0).reconstruct()
     for shown in (repr(lines), lines._repr_html_()):
         assert shown.index("points right") < shown.index("the depths may be mirrored")
+
+
+@pytest.mark.slow
+def test_a_refinement_shows_a_doubt_once_and_at_the_users_line(scan):
+    part = scan.inav[20:52, 70:102].calibrate_crystal("Ni")
+    lines = part.reconstruct()
+    part.metadata.Stereo.scan_flip_source = "assumed"
+    with pytest.warns(UserWarning) as said:
+        part.refine(lines)
+    of_flip = [each.filename for each in said if "detector is mirrored" in str(each.message)]
+    assert of_flip == [__file__]

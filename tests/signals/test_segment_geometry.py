@@ -6,7 +6,7 @@ import pytest
 
 from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.scan.segments.amplifiers import are_inverted
+from hyperspy_stereo.scan.segments.amplifiers import are_inverted, find_opposite_images
 from hyperspy_stereo.signals import loading
 from hyperspy_stereo.signals.steps.few_views.apertures import read_apertures
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import (
@@ -203,6 +203,12 @@ def test_differences_without_titles_are_refused():
     views = StereoPair.from_segments(images - np.roll(images, 2, axis=0), 3.0, QUADRANTS)
     with pytest.raises(ValueError, match="each other's negatives"):
         views.detect_particles()
+
+
+def test_segments_across_a_bend_contour_are_no_differences():
+    contour = np.sin(np.arange(48) / 8) * np.array([1, 1, -1, -1])[:, None, None]
+    images = np.random.default_rng(0).poisson(1e4 * (1 + contour * np.full((48, 1), 0.5)))
+    assert find_opposite_images(images) is None
 
 
 def test_load_takes_the_quadrants_out_of_a_file_with_several_images(tmp_path, monkeypatch):

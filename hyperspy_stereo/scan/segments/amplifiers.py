@@ -17,10 +17,10 @@ MIN_INVERSION_SIGMAS = 3.5
 
 def find_opposite_images(images: np.ndarray) -> tuple[int, int] | None:
     """Return two images (S, H, W) that are each other's negatives, as A-C and C-A are."""
-    centred = images.reshape(len(images), -1).astype(float)
-    centred -= centred.mean(axis=1, keepdims=True)
-    centred /= np.maximum(np.linalg.norm(centred, axis=1, keepdims=True), 1e-300)
-    correlations = centred @ centred.T
+    # In a bent foil, one segment gains what another loses; only their noise tells them apart.
+    noise = _filter(images.astype(float), FINEST_DETAIL).reshape(len(images), -1)
+    noise /= np.maximum(np.linalg.norm(noise, axis=1, keepdims=True), 1e-300)
+    correlations = noise @ noise.T
     first, second = np.unravel_index(correlations.argmin(), correlations.shape)
     is_opposite = correlations[first, second] < MAX_DIFFERENCE_CORRELATION
     return (int(first), int(second)) if is_opposite else None
