@@ -118,6 +118,19 @@ def test_lazy_segments_are_corrected_when_they_are_read(virtual):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_dead_segment_hides_no_rotation_and_the_inspector_takes_the_given_views(virtual):
+    views = recorded(virtual, defocus_sign=1)
+    views.data[5] = 0
+    assert azimuth_error(check_for_lines(views), azimuths_of(virtual)) < 10
+    lines = chain(views)
+    inspector = lines.inspect(views)
+    longest = lines.lines[lines.line_lengths.argmax()]
+    redrawn = inspector.delete(longest[5]).draw(longest[2, :2], longest[25, :2]).lines
+    assert agreement(lines, redrawn) > 0.9
+
+
+@pytest.mark.slow
 def test_inverted_amplifiers_are_told_by_the_shot_noise(virtual):
     assert not are_inverted(virtual.data) and are_inverted(30_000 - virtual.data)
     views = recorded(virtual, azimuths=azimuths_of(virtual))

@@ -9,7 +9,10 @@ MAX_DIFFERENCE_CORRELATION = -0.98  # two intensities have independent noise
 FINEST_DETAIL = np.outer([1, -2, 1], [1, -2, 1])  # a filter that passes little but noise
 PIXELS_PER_SAMPLE = 2.3  # after that filter, for one independent value
 MAX_NOISE, MAX_BRIGHTNESS = 3.0, 2.5  # in their usual sizes; more is clipped
-MIN_WHITENESS = 0.9  # of the finest detail; with less, it is the specimen's and not noise
+LAPLACIAN = np.array([[0, 1, 0], [1, -4, 1], [0, 1, 0]])
+# The finest detail over that of white noise. With less than the first, the detail is that of the
+# specimen; with less than the second, it does not even tell the noise of a whole image.
+MIN_WHITENESS, MIN_ROUGH_WHITENESS = 0.9, 0.45
 MIN_NOISE_RATIO = 2.0  # of the variances of two segments, from which their means are compared
 RING_WEIGHT = 5.0  # of that comparison, in standard deviations
 MIN_INVERSION_SIGMAS = 3.5
@@ -37,9 +40,12 @@ def are_inverted(images: np.ndarray) -> bool:
         return False
     noise = np.abs(_filter(images, FINEST_DETAIL))
     levels = noise.mean(axis=(1, 2))
-    laplacian = np.abs(_filter(images, np.array([[0, 1, 0], [1, -4, 1], [0, 1, 0]])))
-    whiteness = np.mean(levels / 6 / (laplacian.mean(axis=(1, 2)) / np.sqrt(20) + 1e-300))
-    if levels.min() == 0 or whiteness < MIN_WHITENESS / 2:
+    if levels.min() == 0:
+        return False
+    coarser_levels = np.abs(_filter(images, LAPLACIAN)).mean(axis=(1, 2))
+    ratio_if_white = np.linalg.norm(FINEST_DETAIL) / np.linalg.norm(LAPLACIAN)
+    whiteness = np.mean(levels / coarser_levels) / ratio_if_white
+    if whiteness < MIN_ROUGH_WHITENESS:
         return False
 
     evidence = 0.0  # in standard deviations

@@ -5,10 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-_DIFFERENCE = re.compile(
-    r"(?<![A-Za-z0-9])[A-D] ?[-−] ?[A-D](?![A-Za-z0-9])|(?<![A-Za-z])[id]DPC\b"
-)
-_COMPONENT = re.compile(r"^(?:DPC|[Cc]o[Mm]|COM)[ _-]?[xyXY]?$")
+# A difference or what is computed from it, after the name of a detector or before an ending.
+_DERIVED = re.compile(r"(\w+[ _-])?([A-D] ?[-−] ?[A-D]|[id]DPC|(DPC|C[Oo]M) ?[xyXY]?)(\.\w+)?")
 _QUADRANT = re.compile(r"(.+?)[ _-]+([A-D])")
 _NUMBER = re.compile(r"(\d+)")
 
@@ -18,10 +16,10 @@ def is_derived(title: str) -> bool:
 
     Examples
     --------
-    >>> [is_derived(title) for title in ("DF4-A", "A-C", "iDPC", "DPCx", "DPC segment 1")]
+    >>> [is_derived(title) for title in ("DF4-A", "A-C", "iDPC", "DPCx", "foil A-B, DPC 1")]
     [False, True, True, True, False]
     """
-    return bool(_DIFFERENCE.search(title) or _COMPONENT.match(title))
+    return _DERIVED.fullmatch(title) is not None
 
 
 def find_quadrants(titles: Sequence[str]) -> list[int]:

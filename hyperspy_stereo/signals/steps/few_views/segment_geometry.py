@@ -37,6 +37,7 @@ FINEST_STEP_NM = 2.0  # finer images of dislocations are binned to about this
 LINE_TOLERANCE_DEG, PARTICLE_TOLERANCE_DEG = 20.0, 10.0
 MAX_ADJUSTMENT_DEG = 45.0  # after a larger correction, the given azimuths tell no side
 MIN_SEGMENTS_FOR_BAND = 8  # with fewer, the likeness of opposite segments tells the band better
+MAX_DEAD_FRACTION = 0.25  # of the segments
 MIN_LEAD = 2.0  # in significant differences, to overrule a rotation or to tell the focus's side
 SIDE_UNKNOWN = Doubt.FOCUS_SIDE_UNKNOWN.flag(
     "The depth may be mirrored: the images fit this rotation of the detector and the opposite one "
@@ -121,8 +122,7 @@ def with_true_polarity(views: ViewStack) -> ViewStack:
     """Return recorded segments in memory so that they rise with the electrons."""
     if not views.metadata.has_item(SEGMENT_GEOMETRY):
         return views
-    images = _middle_of(views, 2 * MAX_SIDE_PX, 1)
-    if images is None or not amplifiers.are_inverted(images):
+    if not amplifiers.are_inverted(views.data[:, : 2 * MAX_SIDE_PX, : 2 * MAX_SIDE_PX]):
         return views
     warn_user(
         "The images of the segments are inverted: their noise is larger where they are darker. "
@@ -161,16 +161,24 @@ def _middle_of(views: ViewStack, side: int, binning: int) -> np.ndarray | None:
     part = images[:, top : top + binning * height, left : left + binning * width]
     part = np.asarray(part, np.float32).reshape(-1, height, binning, width, binning)
     part = part.mean(axis=(2, 4))
-    if not np.isfinite(part).all() or not np.ptp(part, axis=(1, 2)).all():
+    is_dead = np.ptp(part, axis=(1, 2)) == 0
+    if not np.isfinite(part).all() or is_dead.mean() > MAX_DEAD_FRACTION:
         return None  # the detection says what is wrong
+    part[is_dead] = _draw_stand_ins(part[~is_dead], is_dead.sum())
     if (opposite := amplifiers.find_opposite_images(part)) is not None:
         raise ValueError(
-            "Images {} and {} are each other's negatives, as differences of segments such as A-C "
-            "and C-A are. Depths need the intensity of each segment: save and give those.".format(
-                *opposite
-            )
+            f"Images {opposite[0]} and {opposite[1]} are each other's negatives, as differences "
+            "of segments such as A-C and C-A are. Depths need the intensity of each segment: save "
+            "and give those."
         )
     return part
+
+
+def _draw_stand_ins(images: np.ndarray, count: int) -> np.ndarray:
+    """Return images for dead segments that favour no direction: the others' mean, in noise."""
+    noise = np.median(np.abs(np.diff(images, axis=2)))
+    shape = count, *images.shape[1:]
+    return images.mean(axis=0) + noise * np.random.default_rng(0).standard_normal(shape)
 
 
 def _apply(
@@ -183,7 +191,6 @@ def _apply(
         measured = _rearranged(views, arrangement.order, rotation, Source.MEASURED)
         _warn_of_measurement(measured, arrangement, sign)
         return measured
-    unchanged = np.arange(views.n_views)
     if arrangement.significance < 1:
         return views._deepcopy_with_new_data(views.data)
 
@@ -207,7 +214,7 @@ def _apply(
         if sign is None and expects_overfocus and side < -MIN_LEAD:
             _warn(SEEMS_UNDERFOCUSED)
     if not changes:
-        return _rearranged(views, unchanged, 0.0, Source.CONFIRMED)
+        return _rearranged(views, np.arange(views.n_views), 0.0, Source.CONFIRMED)
     corrected = _rearranged(views, arrangement.order, rotation, Source.CORRECTED)
     _warn(
         f"The images do not fit the given azimuths and radii: {' and '.join(changes)}. "
@@ -245,10 +252,10 @@ def _describe(views: ViewStack) -> str:
     """Return the directions that some images are given, as a sentence."""
     azimuths = views.metadata.get_item(f"{SEGMENT_GEOMETRY}.azimuths")
     text = f"They are taken to lie at the azimuths {np.rint(azimuths).astype(int).tolist()}"
-    radii = np.hypot(*views.incidence.T).round()
-    return text + (
-        f", and {radii.astype(int).tolist()} mrad from the axis." if np.ptp(radii) else "."
-    )
+    radii = np.rint(np.hypot(*views.incidence.T)).astype(int)
+    if np.ptp(radii):
+        text += f", and {radii.tolist()} mrad from the axis"
+    return f"{text}."
 
 
 def _warn_of_measurement(views: ViewStack, arrangement: Arrangement, sign: int | None) -> None:

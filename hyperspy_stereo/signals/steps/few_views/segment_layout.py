@@ -56,7 +56,8 @@ def read_titles(given: Any, images: Sequence[Any]) -> list[str]:
     if isinstance(given, BaseSignal):
         stored = str(given.metadata.get_item(TITLES, default="")).splitlines()
         titles = stored if len(stored) == len(images) else [""] * len(images)
-    if derived := [title for title in titles if is_derived(title)]:
+    derived = [title for title in titles if is_derived(title)]
+    if derived and len(set(titles)) > 1:  # one title for all is that of the specimen
         quadrants = ", ".join(titles[number] for number in find_quadrants(titles))
         raise ValueError(
             f"The images {', '.join(derived)} are differences of segments, or are computed from "
