@@ -164,6 +164,10 @@ def test_a_seam_is_a_row_that_is_a_line_in_every_view(geometry):
 
     seamed = replace(geometry, views=[with_row(view, 100) for view in geometry.views])
     assert all(mask[100].all() and not mask[:, 0].all() for mask in find_seams(seamed))
+    is_valid = geometry.views[0].is_valid.copy()
+    is_valid[96:106] = False  # as where the seam was taken for a drawing
+    masked = [replace(geometry.views[0], is_valid=is_valid), *seamed.views[1:]]
+    assert all(mask[100].all() for mask in find_seams(replace(seamed, views=masked)))
     moving = [with_row(view, 100 + 5 * n) for n, view in enumerate(geometry.views)]
     assert not np.any(find_seams(replace(geometry, views=moving)))
 

@@ -14,6 +14,7 @@ N_SEAM_PARTS = 3
 MIN_SEAM_SAMPLES = 150  # along a row or a column
 SEAM_RADIUS_PX = 2
 MIN_SPECIMEN_SHIFT_PX = 5.0  # across a seam; the image of a dislocation moves less with its g
+MAX_STROKE_PX, MIN_STROKE_FRACTION = 31, 0.2  # width and length of a mask that hides a seam
 N_DEPTHS = 9  # at which a dislocation is tried in place of a seam
 
 
@@ -29,7 +30,9 @@ def find_seams(geometry: Geometry) -> list[np.ndarray]:
         sigmas = np.zeros((len(views), max(indices[-1] for indices in of_camera) + 1))
         for row, view, indices in zip(sigmas, views, of_camera, strict=True):
             row[indices] = _measure_straight_ridges(np.moveaxis(view.image, axis, 0))
-        is_seam = sigmas.min(axis=0) > MIN_SEAM_SIGMAS
+            # A dark seam may have been masked as a drawn line, and that view says nothing.
+            row[indices[_find_masked_strokes(np.moveaxis(view.is_valid, axis, 0))]] = np.inf
+        is_seam = np.isfinite(sigmas).any(axis=0) & (sigmas.min(axis=0) > MIN_SEAM_SIGMAS)
         for index in np.flatnonzero(is_seam).tolist():
             is_seam[index] = _measure_specimen_shift(geometry, axis, index) > MIN_SPECIMEN_SHIFT_PX
         is_seam = ndimage.binary_dilation(is_seam, iterations=SEAM_RADIUS_PX)
@@ -58,6 +61,12 @@ def _measure_specimen_shift(geometry: Geometry, axis: int, index: int) -> float:
         in_view = np.abs(positions[:, axis] + view.corner[axis] - index)
         shifts = np.maximum(shifts, in_view * view.contains(positions))
     return float(shifts.reshape(N_DEPTHS, N_SEAM_PARTS).min(axis=0).max())
+
+
+def _find_masked_strokes(is_valid: np.ndarray) -> np.ndarray:
+    """Return which columns are masked over much more of their length than those around them."""
+    masked = 1 - is_valid.mean(axis=0)
+    return ndimage.white_tophat(masked, MAX_STROKE_PX) > MIN_STROKE_FRACTION
 
 
 def _measure_straight_ridges(image: np.ndarray) -> np.ndarray:
