@@ -11,6 +11,7 @@ found     the same for the shuffled images
 near      fraction of the results that are at most 0.05 worse than with the true geometry
 silent    fraction that is worse by over 0.15, without a doubt of rotation, mirror or flatness
 changed   fraction of the true geometries that the check changes
+control   `near` for the true geometry once it is rotated by 2°, which no operator would notice
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.lines.summary import DOUBTS_OF_DEPTHS
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import read_sectors
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source, check_for_lines
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
@@ -39,6 +41,7 @@ from hyperspy_stereo.warning_classes import doubts_of
 WAYS = "2x8", "4x4-faulty", "1x4"
 N_SCANS = {"frozen": 16, "frozen-near-focus": 6, "development": 14, "development-near-focus": 4}
 MAX_NEAR_LOSS, MIN_BAD_LOSS = 0.05, 0.15
+CONTROL_ROTATION_DEG = 2.0
 
 
 def shuffle(views: StereoPair, truth: dict, way: str, has_band: bool) -> StereoPair:
@@ -64,6 +67,13 @@ def shuffle(views: StereoPair, truth: dict, way: str, has_band: bool) -> StereoP
     return shuffled
 
 
+def rotate_detector(views: StereoPair, angle: float) -> StereoPair:
+    """Return the same images with a rotated detector, which is not checked."""
+    rotated = segment_geometry._rearranged(views, np.arange(views.n_views), angle, Source.GIVEN)
+    del rotated.metadata.Stereo.SegmentGeometry
+    return rotated
+
+
 def score(views: StereoPair, truth: dict) -> tuple[float, bool]:
     """Return the length at its depth, and whether the result doubts its depths or is refused."""
     with suppress(ValueError):
@@ -79,12 +89,14 @@ def compare(views: StereoPair, truth: dict, way: str, has_band: bool) -> dict[st
     del views.metadata.Stereo.SegmentGeometry
     true, _ = score(views, truth)
     found, is_doubted = score(shuffle(views, truth, way, has_band), truth)
+    control, _ = score(rotate_detector(views, CONTROL_ROTATION_DEG), truth)
     return {
         "true": true,
         "found": found,
         "near": true - found <= MAX_NEAR_LOSS,
         "silent": true - found > MIN_BAD_LOSS and not is_doubted,
         "changed": source == Source.CORRECTED,
+        "control": true - control <= MAX_NEAR_LOSS,
     }
 
 
@@ -111,7 +123,9 @@ def main() -> None:
         scan.calibrate_disc(truth["alpha_mrad"])
         for way in options.ways:
             views = sum_segments(scan, truth, way)
-            rows[way, path.stem] = compare(views, truth, way, not options.without_band)
+            rows[way, f"{path.parent.name}/{path.stem}"] = compare(
+                views, truth, way, not options.without_band
+            )
     table = pd.DataFrame(rows).T.astype(float)
     if options.each:
         print(table.to_string(float_format="{:.2f}".format))
