@@ -595,21 +595,31 @@ class DislocationNetwork(Calibrated, WithProvenance):
         )
 
     def topology_score(
-        self, reference: DislocationNetwork | Sequence[ArrayLike] | None = None
+        self,
+        reference: DislocationNetwork | Sequence[ArrayLike] | None = None,
+        *,
+        tolerance: tuple[float, float] | None = None,
     ) -> NetworkTopology:
-        """Compare the persistent homology of the lines in 3D with that of a reference.
+        """Say what the lines have lost, cut, falsely joined and added, compared with a reference.
+
+        Without a reference the lines are only described. To score them without a truth, call
+        ``topology_score()`` of their scan, pair or map.
 
         Parameters
         ----------
         reference : DislocationNetwork or list of array-like of shape (n, 3), optional
             The truth, or another result of the same field. Arrays are in :attr:`units`, with x and
-            y as in the images. A common offset in depth does not count.
+            y as in the scan or as in :attr:`lines`, whichever fits better. A common offset in depth
+            does not count.
+        tolerance : (float, float), optional
+            Distances in the image and in depth within which two lines are the same, in
+            :attr:`units`. By default 3 px, and 12 % of the extent of the reference in depth.
 
         Returns
         -------
         NetworkTopology
-            Its `similarity` is 1 for the reference itself, and falls as lines are cut, falsely
-            joined or lost. Without a reference it has only `n_pieces`, `n_loops` and `diagram`.
+            Its `similarity` is 1 for the reference itself, and near its `chance` for unrelated
+            lines. `differences` and ``plot()`` say where the two differ.
 
         Examples
         --------
@@ -620,7 +630,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import score_topology
 
-        return score_topology(self._in_space("topology_score()"), reference)
+        return score_topology(self._in_space("topology_score()"), reference, tolerance)
 
     def line_table(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
         """Return a row for each line; lengths are in :attr:`units`, and angles in degrees.

@@ -7,20 +7,26 @@ from typing import TYPE_CHECKING
 import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.axes import Axes
+from matplotlib.collections import LineCollection
 from matplotlib.colors import to_rgb
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
 from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, chart_axes, literal
+from hyperspy_stereo.topology.verdict import Source, list_differences, name_kinds
 
 if TYPE_CHECKING:
+    import pandas as pd
+
+    from hyperspy_stereo.topology.agreement import Agreement
     from hyperspy_stereo.topology.result import NetworkTopology, TopologyScore
 
 
 #: Found, missed and false lines: distinct for any colour vision, and in grey.
 TINTS = {"found": OKABE_ITO["black"], "missed": OKABE_ITO["sky"], "false": OKABE_ITO["vermilion"]}
 CLASS_STYLES = {"piece": ("o", "blue"), "loop": ("s", "vermilion"), "branch": ("^", "green")}
+BREAK_STYLES = {"cut": ("X", "blue"), "joined": ("o", "orange")}
 
 
 def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = None) -> Axes:
@@ -132,7 +138,53 @@ def plot_network_diagram(topology: NetworkTopology, ax: Axes | None = None) -> A
         limits = diagram.top.min(), diagram.bottom.max()
         ax.plot(limits, limits, color="0.6", lw=0.8, zorder=1)
         ax.legend(loc="lower right", frameon=False, fontsize="x-small", handletextpad=0.2)
+    ax.set_title("The depths that each piece spans", fontsize="medium")
     units = literal(topology.units)
     ax.set(xlabel=f"from depth ({units})", ylabel=f"to depth ({units})", aspect="equal")
+    ax.spines[["top", "right"]].set_visible(False)
+    return ax
+
+
+def plot_differences(
+    agreement: Agreement, source: Source, title: str, units: str, ax: Axes | None = None
+) -> Axes:
+    """Draw two networks along the beam, with what is lost, added, cut and falsely joined."""
+    ax, names = chart_axes(ax, 2 * COLUMN_INCH, 1.4 * COLUMN_INCH), name_kinds(source)
+    parts = (
+        (agreement.lines, True, "in both", TINTS["found"]),
+        (agreement.reference, False, names["lost"], TINTS["missed"]),
+        (agreement.lines, False, names["added"], TINTS["false"]),
+    )
+    for (samples, is_matched, *_), are_matched, label, colour in parts:
+        edges = samples.edges[is_matched[samples.edges].all(axis=1) == are_matched]
+        steps = agreement.tolerance.lateral * samples.points[edges, :2]
+        lines = LineCollection(list(steps), colors=colour, label=label, lw=1.6, capstyle="round")
+        ax.add_collection(lines)
+    differences = list_differences(agreement)
+    for kind, (marker, colour) in BREAK_STYLES.items():
+        rows = differences[differences.kind == kind]
+        ax.plot(
+            rows.x, rows.y, marker, color=OKABE_ITO[colour], mec="white", ms=9, label=names[kind]
+        )
+    ax.autoscale_view()
+    ax.yaxis.set_inverted(True)
+    units = literal(units)
+    ax.set(xlabel=f"x ({units})", ylabel=f"y ({units})", aspect="equal")
+    ax.set_title(title, fontsize="medium")
+    ax.legend(loc="upper left", bbox_to_anchor=(1.01, 1), frameon=False, fontsize="small")
+    return ax
+
+
+def plot_ranking(table: pd.DataFrame, ax: Axes | None = None) -> Axes:
+    """Draw the table of a `ConditionRanking` as bars, with the best in green."""
+    ax = chart_axes(ax, max(0.9 * len(table) + 1, 1.3 * COLUMN_INCH), 0.9 * COLUMN_INCH)
+    positions = np.arange(len(table))
+    colours = np.where(table["rank"] == 1, OKABE_ITO["green"], "0.75")
+    ax.bar(positions, table.similarity, 0.7, color=colours)
+    ax.vlines(positions, table.low, table.high, color="black", label="95 % interval")
+    ax.hlines(table.chance, positions - 0.35, positions + 0.35, "black", ":", label="chance")
+    ax.set_xticks(positions, [literal(label) for label in table.index])
+    ax.set(ylim=(0, 1.02), ylabel="similarity of two halves")
+    ax.legend(loc="lower center", bbox_to_anchor=(0.5, 1), ncols=2, frameon=False, fontsize="small")
     ax.spines[["top", "right"]].set_visible(False)
     return ax

@@ -26,6 +26,7 @@ from .filtrations import radial_filtration as radial_filtration
 from .masks import centre_line as centre_line
 from .masks import centre_line_scores as centre_line_scores
 from .masks import connectivity as connectivity
+from .result import ConditionRanking as ConditionRanking
 from .result import NetworkTopology as NetworkTopology
 from .result import TopologyScore as TopologyScore
 from .score import MaskScores as MaskScores

@@ -1,29 +1,22 @@
-"""The persistent homology of lines in space, as a plane sweeps through them in many directions.
+"""Lines in space as a graph: its pieces and loops, and how far in depth each of them reaches.
 
-The diagrams of all directions determine a shape (K. Turner, S. Mukherjee and D. M. Boyer,
-Information and Inference 3 (2014) 310). With extended persistence, each piece and each loop lives
-from its lowest point to its highest, and each branch from its tip to where it meets an older one.
+With extended persistence, each piece and each loop lives from its lowest point to its highest, and
+each branch from its tip to where it meets an older one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import product
 from typing import NamedTuple
 
 import numpy as np
 from scipy import sparse
 from scipy.sparse.csgraph import connected_components
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.topology.contacts import Station, find_contacts
-from hyperspy_stereo.topology.diagrams import content, relative, sliced_wasserstein
 
 MAX_CONTACT_FRACTION = 0.005  # of the size of a network, within which an end touches a line
-N_DEPTH_SAMPLES = 2000  # along all lines, at which two networks are brought to one depth
-_TOWARDS_NEIGHBOURS = np.array([each for each in product((-1, 0, 1), repeat=3) if each > (0, 0, 0)])
-DIRECTIONS = _TOWARDS_NEIGHBOURS / np.linalg.norm(_TOWARDS_NEIGHBOURS, axis=1, keepdims=True)
 
 
 class Sweep(NamedTuple):
@@ -54,7 +47,7 @@ class LineGraph(NamedTuple):
         points = np.vstack(lines)
         owners = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
         starts = np.flatnonzero(np.diff(owners) == 0)
-        _, nodes = _components(contacts, len(points))
+        _, nodes = label_components(contacts, len(points))
         merged = np.column_stack(
             [np.bincount(nodes, axis) / np.bincount(nodes) for axis in points.T]
         )
@@ -62,9 +55,20 @@ class LineGraph(NamedTuple):
         return cls(merged, edges[edges[:, 0] != edges[:, 1]])
 
     @property
+    def length(self) -> float:
+        """The length of all lines."""
+        starts, stops = self.points[self.edges.T]
+        return float(np.linalg.norm(stops - starts, axis=1).sum())
+
+    @property
+    def n_junctions(self) -> int:
+        """The number of points at which three or more arms meet."""
+        return int(np.sum(np.bincount(self.edges.ravel()) > 2))
+
+    @property
     def betti_numbers(self) -> tuple[int, int]:
         """The numbers of connected pieces, and of independent loops."""
-        n_pieces, _ = _components(self.edges, len(self.points))
+        n_pieces, _ = label_components(self.edges, len(self.points))
         return n_pieces, len(self.edges) - len(self.points) + n_pieces
 
     def sweep(self, direction: np.ndarray) -> Sweep:
@@ -82,38 +86,6 @@ class LineGraph(NamedTuple):
         pieces = [each for each in rising + falling if each[0] == 0]
         loops = [each for each in rising + falling if each[0] == 1]
         return Sweep(*map(_as_diagram, (pieces, loops, lower, upper)))
-
-
-def compare_graphs(one: LineGraph, other: LineGraph) -> float:
-    """Return the fraction of their diagrams in which two networks differ, from 0 to 1."""
-    totals = np.zeros(3)
-    for direction in DIRECTIONS:
-        for first, second in zip(one.sweep(direction), other.sweep(direction), strict=True):
-            totals += sliced_wasserstein(first, second), content(first), content(second)
-    return float(relative(*totals))
-
-
-def align_depths(graph: LineGraph, reference: LineGraph) -> LineGraph:
-    """Move a network to the depth of the lines that have the same images: z has no origin."""
-    if len(graph.edges) == 0 or len(reference.edges) == 0:
-        return graph
-    points, weights = _sample_edges(graph)
-    targets, _ = _sample_edges(reference)
-    _, nearest = cKDTree(targets[:, :2]).query(points[:, :2])
-    offsets = targets[nearest, 2] - points[:, 2]
-    order = np.argsort(offsets)
-    median = offsets[order[np.searchsorted(weights[order].cumsum(), weights.sum() / 2)]]
-    return graph._replace(points=graph.points + np.array([0, 0, median]))
-
-
-def _sample_edges(graph: LineGraph) -> tuple[np.ndarray, np.ndarray]:
-    """Return close points (n, 3) on all edges, and the length that each point stands for."""
-    starts, stops = graph.points[graph.edges.T]
-    lengths = np.linalg.norm(stops - starts, axis=1)
-    counts = 1 + (N_DEPTH_SAMPLES * lengths / lengths.sum()).astype(int)
-    edge = np.repeat(np.arange(len(counts)), counts)
-    fractions = (counts.cumsum()[edge] - np.arange(len(edge)) - 0.5) / counts[edge]
-    return starts[edge] + fractions[:, None] * (stops - starts)[edge], (lengths / counts)[edge]
 
 
 def _insert_contacts(
@@ -139,7 +111,8 @@ def _insert_contacts(
     return resampled, np.array(indices, int).reshape(-1, 2)
 
 
-def _components(pairs: np.ndarray, n_points: int) -> tuple[int, np.ndarray]:
+def label_components(pairs: np.ndarray, n_points: int) -> tuple[int, np.ndarray]:
+    """Return the number of components that some pairs (n, 2) connect, and that of each point."""
     links = sparse.coo_array((np.ones(len(pairs)), pairs.T), (n_points, n_points))
     return connected_components(links, directed=False)
 

@@ -1,4 +1,4 @@
-"""The results of a comparison with the truth: of segmentations, and of lines in space."""
+"""The results of ``topology_score()``: of segmentations, of lines in space, and of conditions."""
 
 from __future__ import annotations
 
@@ -8,8 +8,19 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.summaries import html_card
+from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.filtrations import FAMILIES
-from hyperspy_stereo.topology.networks import LineGraph, compare_graphs
+from hyperspy_stereo.topology.networks import LineGraph
+from hyperspy_stereo.topology.samples import Tolerance
+from hyperspy_stereo.topology.verdict import (
+    UPPER_BOUND,
+    Description,
+    Source,
+    describe_agreement,
+    describe_alone,
+    list_differences,
+)
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -198,28 +209,75 @@ class TopologyScore:
 
 
 class NetworkTopology:
-    """The pieces and loops of lines in space, as ``network.topology_score()`` returns them.
+    """The pieces and loops of lines in space, and how well they agree with other lines.
+
+    The other lines are a reference, for ``network.topology_score(reference)``. For
+    ``topology_score()`` of a scan, a pair or a map, the lines and their reference come from two
+    halves of the recording. A network alone is only described, and its scores are NaN.
 
     Attributes
     ----------
     similarity : float
-        1 for the reference itself, and 0 if one of the two is empty; NaN without a reference.
+        1 for the reference itself, and 0 if one of the two is empty. It is `f1`, lowered for each
+        cut and each false join.
+    f1 : float
+        Harmonic mean of the fractions of both lengths that the other network has at that position.
+    chance : float
+        The similarity of the same lines once they are flipped within their foil.
+    interval : (float, float)
+        95 % interval of the similarity, from resampling 4 x 4 parts of the field.
+    tolerance : (float, float) or None
+        Distances in the image and in depth, within which two lines are the same.
     n_pieces, n_loops : int
         Numbers of connected pieces, and of independent closed circuits.
     units : str
-        Unit of the `diagram`.
+        Unit of all lengths.
     """
 
-    def __init__(self, graph: LineGraph, reference: LineGraph | None, units: str) -> None:
-        self._graphs = {"lines": graph} | ({} if reference is None else {"reference": reference})
+    def __init__(
+        self,
+        graph: LineGraph,
+        reference: LineGraph | None,
+        units: str,
+        *,
+        agreement: Agreement | None = None,
+        source: Source = Source.REFERENCE,
+        n_lines: int | None = None,
+    ) -> None:
+        self._graphs = {"lines": graph}
         self.n_pieces, self.n_loops = graph.betti_numbers
-        self.similarity = np.nan if reference is None else 1 - compare_graphs(graph, reference)
         self.units = units
+        self._source, self._n_lines = source, n_lines
+        self.similarity = self.f1 = self.chance = np.nan
+        self.interval: tuple[float, float] = np.nan, np.nan
+        self.tolerance: Tolerance | None = None
+        self._agreement: Agreement | None = None
+        if reference is None:
+            return
+        if agreement is None:
+            tolerance = choose_tolerance(1.0, estimate_thickness(reference))
+            agreement = Agreement.of_graphs(graph, reference, tolerance)
+        self._agreement, self.tolerance = agreement, agreement.tolerance
+        aligned_points = reference.points + np.array([0, 0, agreement.depth_offset])
+        self._graphs["reference"] = reference._replace(points=aligned_points)
+        self.similarity, self.f1 = float(agreement.total.similarity), float(agreement.total.f1)
+        self.chance = agreement.score_unrelated()
+        self.interval = agreement.estimate_interval()
+        if source == Source.REFERENCE and graph.length == reference.length == 0:
+            self.similarity, self.f1, self.interval = 1.0, 1.0, (1.0, 1.0)
 
     @property
     def final(self) -> float:
         """The distance from the reference, 1 - `similarity`: lower is closer, as for maps."""
         return 1 - self.similarity
+
+    @property
+    def differences(self) -> pd.DataFrame:
+        """A row for each place that is "lost", "cut", "joined" or "added", with x, y, z and length.
+
+        The positions are those in the images of the scan, and the depths those of the lines.
+        """
+        return list_differences(self._agreement)
 
     @property
     def diagram(self) -> pd.DataFrame:
@@ -234,14 +292,105 @@ class NetworkTopology:
         return pd.DataFrame(rows, columns=["network", "kind", "top", "bottom"])
 
     def plot(self, ax: Axes | None = None) -> Axes:
-        """Draw the `diagram`; the markers of the reference are hollow."""
-        from hyperspy_stereo.plotting.topology_charts import plot_network_diagram
+        """Draw both networks with their `differences`; of a network alone, its `diagram`."""
+        from hyperspy_stereo.plotting.topology_charts import plot_differences, plot_network_diagram
 
-        return plot_network_diagram(self, ax)
+        if self._agreement is None:
+            return plot_network_diagram(self, ax)
+        title = f"similarity {self.similarity:.2f}, by chance {self.chance:.2f}"
+        return plot_differences(self._agreement, self._source, title, self.units, ax)
+
+    def _describe(self) -> Description:
+        if self._agreement is None:
+            return describe_alone(self._graphs["lines"], self._n_lines)
+        scores = self.similarity, self.interval, self.chance
+        return describe_agreement(self._agreement, self._source, *scores, self.units)
 
     def __repr__(self) -> str:
-        parts = [] if np.isnan(self.similarity) else [f"similarity: {self.similarity:.2f}"]
-        for name, graph in self._graphs.items():
-            n_pieces, n_loops = graph.betti_numbers
-            parts.append(f"{name}: pieces {n_pieces}, loops {n_loops}")
-        return f"<NetworkTopology, {'; '.join(parts)}>"
+        caption, rows, remarks = self._describe()
+        lines = [caption, *(f"{name}: {value}" for name, value in rows), *remarks]
+        return "<NetworkTopology, " + "\n  ".join(lines) + ">"
+
+    def _repr_html_(self) -> str:
+        caption, rows, remarks = self._describe()
+        return html_card(f"NetworkTopology: {caption}", rows, None, remarks)
+
+
+class ConditionRanking:
+    """How well the lines reproduce under each of some conditions.
+
+    Made by ``topology_score()`` of a stack of scans, of pairs or of single images. ``ranking[2]``
+    is the :class:`NetworkTopology` of the third condition.
+
+    Attributes
+    ----------
+    labels : list of str
+        Names of the conditions, by default the values of their axis. They may be changed.
+    """
+
+    def __init__(self, scores: Sequence[NetworkTopology], labels: Sequence[str]) -> None:
+        self._scores, self.labels = list(scores), list(labels)
+
+    @property
+    def similarity(self) -> np.ndarray:
+        """(V,) agreement of the two halves under each condition; higher is better."""
+        return np.array([score.similarity for score in self._scores])
+
+    @property
+    def final(self) -> np.ndarray:
+        """(V,) 1 - `similarity`: lower is better, as against a mask."""
+        return 1 - self.similarity
+
+    @property
+    def interval(self) -> np.ndarray:
+        """(V, 2) ends of the 95 % interval of `final`, as against a mask."""
+        return 1 - np.array([score.interval[::-1] for score in self._scores])
+
+    @property
+    def ranking(self) -> np.ndarray:
+        """(V,) numbers of the conditions, the best one first; equal ones keep their order."""
+        return np.argsort(self.final, kind="stable")
+
+    @property
+    def best(self) -> str:
+        """Label of the best condition."""
+        return self.labels[int(self.ranking[0])]
+
+    def to_dataframe(self) -> pd.DataFrame:
+        """Return `similarity` with its interval (`low`, `high`), `rank`, `chance` and `f1`."""
+        import pandas as pd
+
+        low, high = np.transpose([score.interval for score in self._scores])
+        columns = {
+            "similarity": self.similarity,
+            "low": low,
+            "high": high,
+            "rank": 1 + np.argsort(self.ranking),
+            "chance": [score.chance for score in self._scores],
+            "f1": [score.f1 for score in self._scores],
+        }
+        return pd.DataFrame(columns, index=pd.Index(self.labels, name="condition"))
+
+    def plot(self, ax: Axes | None = None) -> Axes:
+        """Draw the similarity of each condition with its interval; the best is marked."""
+        from hyperspy_stereo.plotting.topology_charts import plot_ranking
+
+        return plot_ranking(self.to_dataframe(), ax)
+
+    def __len__(self) -> int:
+        return len(self._scores)
+
+    def __getitem__(self, condition: int) -> NetworkTopology:
+        return self._scores[condition]
+
+    def __repr__(self) -> str:
+        pairs = zip(self.labels, self.similarity, strict=True)
+        values = ", ".join(f"{label}: {similarity:.2f}" for label, similarity in pairs)
+        return f"<ConditionRanking, {values}; best: {self.best}\n  {UPPER_BOUND}>"
+
+    def _repr_html_(self) -> str:
+        rows = [
+            (self.labels[k], dict(self[k]._describe().rows)["similarity"]) for k in self.ranking
+        ]
+        caption = "ConditionRanking: similarity of two halves, best first"
+        return html_card(caption, rows, None, [UPPER_BOUND])

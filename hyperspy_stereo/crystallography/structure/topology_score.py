@@ -1,4 +1,4 @@
-"""The topology of a network in the frame of its images, beside that of a reference."""
+"""The topology of a network in the frame of its scan, beside that of a reference."""
 
 from __future__ import annotations
 
@@ -10,31 +10,84 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.topology.networks import LineGraph, align_depths
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
+from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.result import NetworkTopology
+from hyperspy_stereo.topology.samples import Tolerance
+from hyperspy_stereo.topology.verdict import doubt_reference
+from hyperspy_stereo.warning_classes import RecordedWarning, warn_user
 
 CONTACT_PX = 0.75  # within which an end touches a line
+# Of the size of lines that were typed in: their pixel size is 1, whatever their unit is.
+MAX_PIXEL_FRACTION = 0.01
 
 
 def score_topology(
-    network: DislocationNetwork, reference: DislocationNetwork | Sequence[ArrayLike] | None
+    network: DislocationNetwork,
+    reference: DislocationNetwork | Sequence[ArrayLike] | None,
+    tolerance: tuple[float, float] | None = None,
 ) -> NetworkTopology:
     """See `DislocationNetwork.topology_score`."""
-    radius = CONTACT_PX * network.pixel_size
-    graph = LineGraph.of_lines(_lines_in(network, network.units), radius)
+    given_tolerance, graph = check_tolerance(tolerance), build_graph(network)
     if reference is None:
-        return NetworkTopology(graph, None, network.units)
+        return NetworkTopology(graph, None, network.units, n_lines=network.n_lines)
+    radius = CONTACT_PX * network.pixel_size
+    candidates = [LineGraph.of_lines(lines, radius) for lines in _read_frames(reference, network)]
+    thickness = estimate_thickness(candidates[0])
+    limits = given_tolerance or choose_tolerance(_find_resolution(network), thickness)
+    agreements = [Agreement.of_graphs(graph, candidate, limits) for candidate in candidates]
+    best = np.argmax([agreement.total.similarity for agreement in agreements])
+    score = NetworkTopology(graph, candidates[best], network.units, agreement=agreements[best])
+    for doubt in doubt_reference(agreements[best], score.chance, network.units):
+        warn_user(doubt, RecordedWarning)
+    return score
+
+
+def build_graph(network: DislocationNetwork) -> LineGraph:
+    """Return the lines of a network as the scan stands, connected where they touch."""
+    return LineGraph.of_lines(_lines_in(network, network.units), CONTACT_PX * network.pixel_size)
+
+
+def check_tolerance(tolerance: tuple[float, float] | None) -> Tolerance | None:
+    """Return the argument `tolerance` of ``topology_score()``, or refuse it."""
+    if tolerance is None:
+        return None
+    values = np.asarray(tolerance)
+    is_pair = values.shape == (2,) and values.dtype.kind in "iuf"
+    if not is_pair or not np.all(np.isfinite(values) & (values > 0)):
+        raise ValueError(
+            "tolerance is two distances above 0, in the image and in depth, such as (10, 20) for "
+            f"lines in nm; got {tolerance!r}."
+        )
+    return Tolerance(*values.astype(float).tolist())
+
+
+def _find_resolution(network: DislocationNetwork) -> float:
+    """Return the size of the pixels in which the lines were found."""
+    pixel_size = fitted_pixel_size(network)
+    if pixel_size != 1 or network.image_shape is not None or network.n_lines == 0:
+        return pixel_size
+    size = float(np.linalg.norm(np.ptp(network.points, axis=0)))
+    return min(pixel_size, MAX_PIXEL_FRACTION * size) or pixel_size
+
+
+def _read_frames(
+    reference: DislocationNetwork | Sequence[ArrayLike], network: DislocationNetwork
+) -> list[list[np.ndarray]]:
+    """Return the reference as the scan stands, once for each frame in which it may be given."""
     if isinstance(reference, DislocationNetwork):
-        lines = _lines_in(reference, network.units)
-    elif isinstance(reference, list | tuple) and all(np.ndim(line) == 2 for line in reference):
-        lines = [as_points(line) for line in reference if np.size(line)]
-    else:
+        in_space = reference._in_space("topology_score()")
+        return [_lines_in(in_space, network.units)]
+    if not isinstance(reference, list | tuple) or any(np.ndim(line) != 2 for line in reference):
         raise TypeError(
             f"The reference is a {type(reference).__name__}: give a DislocationNetwork, or a list "
             "of arrays (n, 3). A mask is compared with detect_dislocations().topology_score()."
         )
-    aligned = align_depths(LineGraph.of_lines(lines, radius), graph)
-    return NetworkTopology(graph, aligned, network.units)
+    lines = [as_points(line) for line in reference if np.size(line)]
+    if np.allclose(network.to_scan, np.eye(2, 3)):
+        return [lines]
+    return [lines, [network.view_geometry.upright(line) for line in lines]]
 
 
 def _lines_in(network: DislocationNetwork, units: str) -> list[np.ndarray]:
