@@ -18,12 +18,22 @@ from pathlib import Path
 
 # The studies of each subject are modules in its folder; a subject without any is one module.
 SUBJECTS = {
-    "lines": ["planes", "joint-fit", "real-pairs", "tilted-pairs", "reflections", "junctions"],
+    "lines": [
+        "planes",
+        "joint-fit",
+        "real-pairs",
+        "tilted-pairs",
+        "reflections",
+        "junctions",
+        "network-score",
+        "noisy-pairs",
+    ],
     "scans": [
         "light-field",
         "few-views",
         "few-views-cost",
         "segment-geometry",
+        "reproducibility",
         "mixed-field",
         "fringes",
         "orientation",

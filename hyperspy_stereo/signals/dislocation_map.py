@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from hyperspy.signals import BaseSignal, LazySignal2D
+from hyperspy.signals import LazySignal2D
 
 from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.image.burnt_in import data_strips
@@ -35,68 +35,10 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.lines.projected import ProjectedLines
-    from hyperspy_stereo.topology.result import TopologyScore
+    from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology, TopologyScore
     from hyperspy_stereo.topology.score import ScoreSettings
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
-
-
-def scored(maps: ViewStack, ground_truth, weights, settings) -> TopologyScore:
-    """Compare the masks of `maps` (at the threshold in its metadata) with the truth."""
-    from hyperspy_stereo.topology.result import TopologyScore
-    from hyperspy_stereo.topology.score import score_masks
-
-    masks = maps.mask()
-    truths = _truths(ground_truth, masks.shape)
-    pixel_size, units = maps._image_axes()
-    scores = score_masks(masks, truths, pixel_size, weights, settings)
-    return TopologyScore(
-        scores,
-        masks,
-        truths,
-        labels=_labels(maps),
-        images=maps.attached("images"),
-        single=maps.axes_manager.navigation_dimension == 0,
-        pixel_size=pixel_size,
-        units=units,
-    )
-
-
-def _truths(ground_truth, shape: tuple[int, int, int]) -> list[np.ndarray]:
-    """The truth, one (H, W) or one for each view."""
-    if isinstance(ground_truth, ViewStack) and hasattr(ground_truth, "mask"):
-        array = ground_truth.mask()
-    elif isinstance(ground_truth, BaseSignal):
-        array = np.asarray(ground_truth.data)
-    else:
-        try:
-            array = np.asarray(ground_truth)
-        except ValueError as error:  # pieces of different shapes
-            raise ValueError(f"ground_truth is no mask: {error}") from error
-    if array.ndim == 0 or array.dtype.kind not in "buif":
-        raise TypeError(
-            f"ground_truth must be a mask (H, W), a stack of masks or a DislocationMap, got "
-            f"{type(ground_truth).__name__}. Lines in 3D become masks by network.disparity_map() "
-            "of a view, where it is finite."
-        )
-    stack = array[None] if array.ndim == 2 else array
-    if stack.ndim != 3 or stack.shape[1:] != shape[1:] or len(stack) not in (1, shape[0]):
-        each = "" if shape[0] == 1 else f", or {shape[0]} of them, one for each view"
-        raise ValueError(
-            f"ground_truth has the shape {array.shape}, but the map {shape} (views, H, W): give "
-            f"one mask {shape[1:]}{each}, on the map's own pixels."
-        )
-    return list(stack)
-
-
-def _labels(maps: ViewStack) -> list[str]:
-    """Values of the navigation axis, with its unit where it has one."""
-    axes = maps.axes_manager.navigation_axes
-    if not axes:
-        return ["0"]
-    unit = axes[0].units
-    unit = f" {unit}" if isinstance(unit, str) and unit else ""
-    return [f"{value:.4g}{unit}" for value in axes[0].axis]
 
 
 class DislocationMap(ViewStack):
@@ -460,15 +402,23 @@ class DislocationMap(ViewStack):
 
     def topology_score(
         self,
-        ground_truth: np.ndarray,
+        ground_truth: np.ndarray | None = None,
         weights: ScoreWeights | None = None,
         settings: ScoreSettings | None = None,
-    ) -> TopologyScore:
-        """Say how far the detected lines are from the truth, by what is connected with what.
+        *,
+        tolerance: tuple[float, float] | None = None,
+        show_progressbar: bool | None = None,
+    ) -> TopologyScore | NetworkTopology | ConditionRanking:
+        """Say how well the lines reproduce, or how far they are from the masks of a truth.
+
+        Without a truth, the lines are detected and reconstructed again in two halves of the
+        recording, as by :meth:`StereoPair.topology_score
+        <hyperspy_stereo.StereoPair.topology_score>`, with the options of this map but without its
+        edits. Images without incidences are scored one by one, in their plane.
 
         Parameters
         ----------
-        ground_truth : array_like or signal of shape (H, W) or (V, H, W)
+        ground_truth : array_like or signal of shape (H, W) or (V, H, W), optional
             True, or 1, on lines: one mask for all views (a stack of imaging conditions, with the
             condition along the navigation axis), or one for each (a pair).
         weights : ScoreWeights, optional
@@ -476,12 +426,16 @@ class DislocationMap(ViewStack):
             others.
         settings : ScoreSettings, optional
             Tolerance, and how the confidence interval is made.
+        tolerance, show_progressbar : optional
+            Without a truth, as for a pair.
 
         Returns
         -------
         TopologyScore
-            Lower is closer; the truth itself scores 0. The mask is that of :meth:`mask`, at the
-            threshold in the metadata.
+            With a truth. Lower is closer; the truth itself scores 0. The mask is that of
+            :meth:`mask`, at the threshold in the metadata.
+        NetworkTopology, or ConditionRanking for several images without incidences
+            Without a truth.
 
         Raises
         ------
@@ -490,7 +444,7 @@ class DislocationMap(ViewStack):
 
         Notes
         -----
-        Weighted sum of normalised distances of persistence diagrams;
+        Against a truth, the score is a weighted sum of distances of persistence diagrams;
         :func:`hyperspy_stereo.topology.score.score_masks` describes it.
 
         Examples
@@ -502,10 +456,22 @@ class DislocationMap(ViewStack):
         >>> DislocationMap(truth).topology_score(truth).final
         0.0
         """
-        check_size(self.data.shape, "topology_score")
+        from hyperspy_stereo.signals.steps.scoring.masks import score_against_masks
+        from hyperspy_stereo.signals.steps.scoring.reproducing import score_map
 
+        check_size(self.data.shape, "topology_score")
         self._check_images(1)
-        return scored(self, ground_truth, weights, settings)
+        if ground_truth is None:
+            if weights is not None or settings is not None:
+                raise TypeError(
+                    "weights and settings go with a ground_truth: give one, or neither."
+                )
+            return score_map(self, tolerance, show_progressbar)
+        if tolerance is not None:
+            raise TypeError(
+                "With a ground_truth, give settings=ScoreSettings(tolerance=...) in px."
+            )
+        return score_against_masks(self, ground_truth, weights, settings)
 
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines and boundaries on top; returns the axes.

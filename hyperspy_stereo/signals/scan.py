@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
@@ -709,6 +710,45 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         views.metadata.set_item("Stereo.Detection", detection)
         lines.provenance = record_of(views.metadata, settings, log.messages)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
+
+    def topology_score(
+        self,
+        reference: DislocationNetwork | Sequence[ArrayLike] | None = None,
+        *,
+        tolerance: tuple[float, float] | None = None,
+        show_progressbar: bool | None = None,
+    ) -> NetworkTopology | ConditionRanking:
+        """Say how well the lines reproduce, by reconstructing two halves of the recording.
+
+        The halves have independent noise, as if each had half of the electrons. Errors that they
+        share go unseen, so the score is an upper bound: use it to compare conditions.
+
+        Parameters
+        ----------
+        reference : DislocationNetwork or list of array-like of shape (n, 3), optional
+            If it is given, the whole is reconstructed and compared with these lines instead.
+        tolerance : (float, float), optional
+            Distances in the image and in depth within which two lines are the same, in the unit of
+            the images. By default 3 px, and 12 % of the extent of the lines in depth.
+        show_progressbar : bool, optional
+            By default HyperSpy's preference.
+
+        Returns
+        -------
+        NetworkTopology, or ConditionRanking for scans along a third navigation axis
+            Its `similarity` is 1 if both halves give the same lines, connected alike.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.simulation import simulate_scan
+        >>> s = Diffraction4DStereo(simulate_scan((64, 64), (32, 32), n_lines=4).stack)
+        >>> score = s.calibrate_disc(60).topology_score()
+        >>> score.similarity > score.chance
+        True
+        """
+        from hyperspy_stereo.signals.steps.scoring.reproducing import score_scan
+
+        return score_scan(self, reference, tolerance, show_progressbar)
 
     def refine(
         self,

@@ -35,10 +35,13 @@ from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from numpy.typing import ArrayLike
 
+    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
     from hyperspy_stereo.signals.tomogram import Tomogram
+    from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
 
 
 class StereoPair(ViewStack):
@@ -479,6 +482,43 @@ class StereoPair(ViewStack):
 
             return detect_lines(self, settings, show_progressbar)
         return detected(with_same_contrast(self), method, settings, show_progressbar)
+
+    def topology_score(
+        self,
+        reference: DislocationNetwork | Sequence[ArrayLike] | None = None,
+        *,
+        tolerance: tuple[float, float] | None = None,
+        show_progressbar: bool | None = None,
+    ) -> NetworkTopology | ConditionRanking:
+        """Say how well the lines reproduce, by reconstructing two halves of the recording.
+
+        The halves have independent noise, as if each had half of the electrons. Errors that they
+        share go unseen, so the score is an upper bound: use it to compare conditions.
+
+        Parameters
+        ----------
+        reference : DislocationNetwork or list of array-like of shape (n, 3), optional
+            If it is given, the whole is reconstructed and compared with these lines instead.
+        tolerance : (float, float), optional
+            Distances in the image and in depth within which two lines are the same, in the unit of
+            the images. By default 3 px, and 12 % of the extent of the lines in depth.
+        show_progressbar : bool, optional
+            By default HyperSpy's preference.
+
+        Returns
+        -------
+        NetworkTopology, or ConditionRanking for pairs along a second navigation axis
+            Its `similarity` is 1 if both halves give the same lines, connected alike.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.datasets import stereo_pair
+        >>> stereo_pair().topology_score().similarity > 0.5
+        True
+        """
+        from hyperspy_stereo.signals.steps.scoring.reproducing import score_views
+
+        return score_views(self, reference, tolerance, show_progressbar)
 
     def detect_particles(
         self,

@@ -19,6 +19,8 @@ from hyperspy_stereo.warning_classes import RecordedWarning
 if TYPE_CHECKING:
     import pandas as pd
 
+    from hyperspy_stereo.topology.result import ConditionRanking
+
 
 def is_series(images: Sequence[Any]) -> bool:
     """Whether each of some images is a stack of frames."""
@@ -136,6 +138,14 @@ class MapSeries:
     def measure(self, show_progressbar: bool | None = None, **settings: Any) -> TimeSeries:
         """Detect all frames and measure them in the plane; arguments as in :meth:`reconstruct`."""
         return self._for_each_frame(lambda maps: maps.measure(**settings), show_progressbar)
+
+    def topology_score(
+        self, *, tolerance: tuple[float, float] | None = None, show_progressbar: bool | None = None
+    ) -> ConditionRanking:
+        """Rank the frames by how well their lines reproduce; see `StereoPair.topology_score`."""
+        from hyperspy_stereo.signals.steps.scoring.reproducing import score_series
+
+        return score_series(self, tolerance, show_progressbar)
 
     def _for_each_frame(
         self, step: Callable[[Any], Any], show_progressbar: bool | None

@@ -39,6 +39,7 @@ class Ancestry:
     calibration: dict[str, Any]  # that the scan had, by name
     lazy_data: Any  # from which the views are computed; None if they are in memory
     stamps: tuple  # of the files of those data
+    detection: Any = None  # of a map with a volume: all views that were read, and how
 
 
 def note_scan(views: ViewStack, scan: Signal2D, has_own_rotation: bool) -> None:
@@ -63,6 +64,11 @@ def hand_on(views: ViewStack, maps: ViewStack, read_views: ViewStack | None = No
         ancestry = replace(ancestry, calibration=told)
     data = (views if read_views is None else read_views).data
     maps._ancestry = replace(ancestry, lazy_data=None) if is_in_memory(data) else ancestry
+
+
+def note_detection(maps: ViewStack, detection: Any) -> None:
+    """Let a map lead back to the views in which it was detected, so that they can be split."""
+    maps._ancestry = replace(maps._ancestry or Ancestry(None, {}, None, ()), detection=detection)
 
 
 def check_files(views: ViewStack) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -264,13 +265,15 @@ def _warn_of_removed_lines(masks: np.ndarray, removed: np.ndarray) -> None:
 
 def _prepare_network(settings: dict, is_micrograph: bool) -> tuple[dict, dict]:
     """Return all settings of the trained network, and what to write down about it."""
-    from hyperspy_stereo.lines.detection.detector_weights import thresholds
+    from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
     from hyperspy_stereo.lines.detection.neural_detector import detector_info
 
     # Weights that cannot be used are refused here and not in some worker later; the worker gets
     # where they lie, and reads them once.
     path, info = detector_info(settings.get("weights"))
     known = {key: info[key] for key in ("name", "version", "sha256")}
+    if Path(weights_name(settings.get("weights"))).suffix:
+        known["file"] = str(path)
     strict, permissive = thresholds(info)
     # In the views of a scan, one line is dark in places and bright in others: none is inverted.
     default = AUTOMATIC if is_micrograph or _looked_twice(settings) else DARK

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -55,8 +55,17 @@ class Detection:
             views = in_memory(self.views, False) if self.views._lazy else self.views
             job.begin("Detecting the cores")
             if self.band_azimuth is None:
-                return self._read_light_field(views)
-            return self._read_segments(views, self.band_azimuth)
+                maps = self._read_light_field(views)
+            else:
+                maps = self._read_segments(views, self.band_azimuth)
+        if maps.metadata.has_item(VOLUME):
+            ancestry.note_detection(maps, replace(self, views=views).detached())
+        return maps
+
+    def detached(self) -> Detection:
+        """Return the same detection with nothing that would keep a scan in memory."""
+        pair = _Description.of(self.pair).with_pixels(np.zeros(self.pair.data.shape, np.float32))
+        return Detection(pair, self.views, self.settings, self.band_azimuth)
 
     def _read_light_field(self, views: ViewStack) -> ViewStack:
         cores, record = light_field.detect_cores(views, self.settings, False, self.scan)
@@ -136,13 +145,13 @@ def detect_lines(
     views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
 ) -> ViewStack:
     """Return the map of some views, by the most accurate method that suits them and the options."""
-    detection = _plan_detection(views, settings)
+    detection = plan_detection(views, settings)
     if detection is None:
         return detected(with_same_contrast(views), DEFAULT_METHOD, settings, show_progressbar)
     return detection.deferred() if views._lazy else detection.run(show_progressbar)
 
 
-def _plan_detection(views: ViewStack, settings: dict[str, Any]) -> Detection | None:
+def plan_detection(views: ViewStack, settings: dict[str, Any]) -> Detection | None:
     """Return how a U-Net reads all views at once; None if they are to be read one by one."""
     if set(settings) - {"weights", "device"}:
         return None
@@ -186,6 +195,7 @@ def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
     result = maps._deepcopy_with_new_data(whole.data if is_unchanged else np.asarray(maps.data))
     result._lazy, result._origin = False, None
     result._assign_subclass()
+    ancestry.note_detection(result, whole._ancestry and whole._ancestry.detection)
     has_planned_directions = np.array_equal(maps.incidence, maps._origin.source.pair.incidence)
     if has_planned_directions and whole.metadata.has_item(SEGMENT_GEOMETRY):
         _adopt_geometry(result, whole)

@@ -64,11 +64,11 @@ def _is_as_detected(maps: ViewStack) -> bool:
         return False
     if maps.geometry != "tiltless" or not np.array_equal(maps.incidence, kept.map_incidence):
         return False
-    detected = np.asarray(kept.map, np.float32)[:, *_area_in_whole_map(maps)]
+    detected = np.asarray(kept.map, np.float32)[:, *area_in_whole_map(maps)]
     return bool(np.allclose(np.asarray(maps.data), detected, rtol=0, atol=MAX_ROUNDING))
 
 
-def _area_in_whole_map(maps: ViewStack) -> tuple[slice, slice]:
+def area_in_whole_map(maps: ViewStack) -> tuple[slice, slice]:
     """Return the rows and columns that are left of a map that may have been cropped."""
     left, top = np.rint(as_affine(maps._frame(*VOLUME_FRAME))[:, 2]).astype(int)
     width, height = maps.axes_manager.signal_shape
@@ -89,7 +89,7 @@ def trace_volume(
     """Return the lines in the volume of a map, and what to record."""
     kept = maps.metadata.get_item(KEPT_IMAGES)
     images, lines, incidence, refocused = (np.asarray(kept[name]) for name in KEPT_ARRAYS)
-    area = _area_in_whole_map(maps)
+    area = area_in_whole_map(maps)
     no_boundary = np.zeros(0, np.uint8)
     source = SourceImages(images[:, *area], lines[:, *area], no_boundary, incidence, refocused)
     return light_field.traced_network(maps, cores, min_confidence, min_length, source)

@@ -1,0 +1,152 @@
+"""The lines in two halves of a recording, found by the very method that reads the whole."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.image.halves import split_noise
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.steps import light_field
+from hyperspy_stereo.signals.steps.detecting import OPTIONS, detected, in_memory
+from hyperspy_stereo.signals.steps.few_views import segment_geometry
+from hyperspy_stereo.signals.steps.few_views.detecting import (
+    Detection,
+    detect_lines,
+    is_deferred,
+    plan_detection,
+)
+from hyperspy_stereo.signals.steps.few_views.maps import area_in_whole_map
+from hyperspy_stereo.signals.view_stack import RECORDED, VOLUME, ViewStack
+from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+
+@dataclass(frozen=True, eq=False)
+class Recording:
+    """Some `views`, which may be lazy, and how to `detect` the map of views like them."""
+
+    views: ViewStack
+    detect: Callable[[ViewStack], Any]
+
+    @classmethod
+    def of_scan(cls, scan: Signal2D) -> Recording:
+        """Return the light field of a calibrated scan."""
+        return cls.of_views(light_field.views_in_memory(scan, "auto", None))
+
+    @classmethod
+    def of_views(cls, views: ViewStack) -> Recording:
+        """Return what ``detect_dislocations()`` reads of some views."""
+        ancestry.check_files(views)
+        ancestry.warn_of_new_calibration(views)
+        if views.metadata.has_item(RECORDED):
+            warn_user(
+                "These views were denoised, which leaves no independent halves. They are scored as "
+                "they were recorded.",
+                ImageQualityWarning,
+            )
+            views = views._deepcopy_with_new_data(views._recorded())
+            del views.metadata.Stereo.Denoising
+        if len(views.metadata.get_item(light_field.GRID, default=())) == views.n_views:
+            return cls(views, partial(_detect_light_field, settings={}))
+        if views._lazy and views._origin is None:
+            views = in_memory(views, False)
+        views = segment_geometry.check_for_lines(views)
+        detection = plan_detection(views, {})
+        if detection is None:
+            return cls(views, partial(detect_lines, settings={}, show_progressbar=False))
+        return cls._of_detection(detection)
+
+    @classmethod
+    def of_map(cls, maps: Any) -> Recording:
+        """Return the views that a map was detected in, with the method and options that it had."""
+        ancestry.check_files(maps)
+        if is_deferred(maps) or maps.metadata.has_item(VOLUME):
+            whole = cls._of_detection(_find_detection(maps))
+            rows, columns = area_in_whole_map(maps)
+            return replace(whole, detect=lambda views: whole.detect(views).isig[columns, rows])
+
+        method = maps.metadata.get_item("Stereo.Detection.method")
+        has_images = maps.metadata.has_item(light_field.ATTACHED_IMAGES)
+        if method not in (*OPTIONS, light_field.LAYOUT) or not has_images:
+            raise TypeError(
+                "This map was not made by detect_dislocations(), so its lines cannot be detected "
+                "again in two halves of its images. Give ground_truth, which must be a mask "
+                "(H, W), a stack of masks or a DislocationMap."
+            )
+        views, settings = _restore_views(maps), _restore_settings(maps, method)
+        if method == light_field.LAYOUT:
+            return cls(views, partial(_detect_light_field, settings=settings))
+        threshold = maps.metadata.Stereo.Detection.threshold
+
+        def detect(half: ViewStack) -> ViewStack:
+            half_map = detected(half, method, settings, False)
+            half_map.metadata.Stereo.Detection.threshold = threshold
+            return half_map
+
+        return cls(views, detect)
+
+    @classmethod
+    def _of_detection(cls, detection: Detection) -> Recording:
+        detection = detection.detached()
+        views = in_memory(detection.views, False) if detection.views._lazy else detection.views
+        if detection.views._lazy:
+            views = segment_geometry.check_for_lines(views)
+        return cls(views, lambda half: replace(detection, views=half).run(False))
+
+    def split(self) -> list[ViewStack]:
+        """Return two stacks of views in memory, whose noise is independent."""
+        views = in_memory(self.views, False) if self.views._lazy else self.views
+        images = np.asarray(views._views_array())
+        for image in images:
+            checks.image_array(image, "a view")
+            checks.finite_image(image, "a view")
+        halves = split_noise(images, views._inside_scan())
+        stacks = [views._deepcopy_with_new_data(half.reshape(views.data.shape)) for half in halves]
+        for stack in stacks:
+            stack._origin = stack._ancestry = None
+        return stacks
+
+
+def _detect_light_field(views: ViewStack, settings: dict[str, Any]) -> ViewStack:
+    return light_field.detected_map(views, settings, False)
+
+
+def _find_detection(maps: ViewStack) -> Detection:
+    """Return how a map with a volume is made, from views that are more than its own two."""
+    if is_deferred(maps):
+        assert maps._origin is not None
+        return maps._origin.source
+    if maps._ancestry is None or maps._ancestry.detection is None:
+        raise ValueError(
+            "This map has lost the views that it was detected in, as it does when it is saved. "
+            "Call topology_score() on its scan or on its segments instead."
+        )
+    return maps._ancestry.detection
+
+
+def _restore_views(maps: Any) -> ViewStack:
+    """Return the images of a map as views, with its axes and geometry."""
+    images = maps.attached("images").reshape(maps.data.shape)
+    metadata = maps.metadata.deepcopy()
+    del metadata.Stereo.Detection
+    metadata.set_item("Signal.signal_type", "StereoPair")
+    axes = list(maps.axes_manager.as_dictionary().values())
+    return ViewStack(images, axes=axes, metadata=metadata.as_dictionary())
+
+
+def _restore_settings(maps: ViewStack, method: str) -> dict[str, Any]:
+    """Return the options of ``detect_dislocations()`` that a map has recorded."""
+    record = maps.metadata.Stereo.Detection.as_dictionary()
+    names = OPTIONS.get(method, ("weights", "device"))
+    settings = {name: record[name] for name in names if name in record}
+    if "weights" in settings:
+        settings["weights"] = settings["weights"].get("file", settings["weights"]["name"])
+    return settings

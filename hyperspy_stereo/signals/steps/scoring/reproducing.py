@@ -1,0 +1,187 @@
+"""How well the lines of a recording reproduce: the score of its two halves against each other."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.crystallography.structure.topology_score import (
+    CONTACT_PX,
+    build_graph,
+    check_tolerance,
+)
+from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.progress import stages
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps.scoring.halves import Recording
+from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
+from hyperspy_stereo.signals.time_series import for_each_frame
+from hyperspy_stereo.signals.view_stack import INCIDENCE, ViewStack
+from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
+from hyperspy_stereo.topology.networks import LineGraph
+from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
+from hyperspy_stereo.topology.samples import Tolerance
+from hyperspy_stereo.topology.verdict import Source
+from hyperspy_stereo.warning_classes import defer_warnings
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.time_series import MapSeries
+
+STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
+Limits = tuple[float, float] | None
+Score = NetworkTopology | ConditionRanking
+
+
+class Halves(NamedTuple):
+    """The lines of two halves, and the size of the pixels in which they were found."""
+
+    first: LineGraph
+    second: LineGraph
+    pixel_size: float
+    units: str
+    source: Source
+
+    def score(self, tolerance: Tolerance | None) -> NetworkTopology:
+        """Compare the halves, by default within their own tolerance."""
+        if tolerance is None:
+            # Not the thickness of the foil: depths that have shrunk towards its middle would agree.
+            extent = np.mean([estimate_thickness(self.first), estimate_thickness(self.second)])
+            tolerance = choose_tolerance(self.pixel_size, float(extent))
+        agreement = Agreement.of_graphs(self.first, self.second, tolerance)
+        return NetworkTopology(
+            self.first, self.second, self.units, agreement=agreement, source=self.source
+        )
+
+
+def score_scan(
+    scan: Diffraction4DStereo, reference: Any, tolerance: Limits, show_progressbar: bool | None
+) -> Score:
+    """See `Diffraction4DStereo.topology_score`."""
+    limits = check_tolerance(tolerance)
+    is_stack = scan.axes_manager.navigation_dimension == 3
+    if reference is not None:
+        _refuse_stack(is_stack)
+        lines = scan.reconstruct(show_progressbar=show_progressbar)
+        return lines.topology_score(reference, tolerance=limits)
+    if is_stack:
+        frames = for_each_frame(scan, partial(_halve_scan, show=False), show_progressbar)
+        return _rank([halves for frame in frames for halves in frame], scan, limits)
+    return _halve_scan(scan, show_progressbar)[0].score(limits)
+
+
+def score_views(
+    views: Any, reference: Any, tolerance: Limits, show_progressbar: bool | None
+) -> Score:
+    """See `StereoPair.topology_score`."""
+    limits = check_tolerance(tolerance)
+    check_size(views.data.shape, "topology_score")
+    is_stack = views.axes_manager.navigation_dimension == 2
+    if reference is not None:
+        _refuse_stack(is_stack)
+        maps = views.detect_dislocations(show_progressbar=show_progressbar)
+        lines = maps.reconstruct(show_progressbar=show_progressbar)
+        return lines.topology_score(reference, tolerance=limits)
+    if is_stack:
+        frames = for_each_frame(views, partial(_halve_views, show=False), show_progressbar)
+        return _rank([halves for frame in frames for halves in frame], views, limits)
+    return _score_or_rank(_halve_views(views, show_progressbar), views, limits)
+
+
+def score_map(maps: ViewStack, tolerance: Limits, show_progressbar: bool | None) -> Score:
+    """See `DislocationMap.topology_score`."""
+    limits = check_tolerance(tolerance)
+    return _score_or_rank(_halve_map(maps, show_progressbar), maps, limits)
+
+
+def score_series(
+    series: MapSeries, tolerance: Limits, show_progressbar: bool | None
+) -> ConditionRanking:
+    """See `MapSeries.topology_score`."""
+    limits = check_tolerance(tolerance)
+    frames = series._for_each_frame(partial(_halve_map, show=False), show_progressbar)
+    return _rank([halves for frame in frames for halves in frame], series._views, limits)
+
+
+def _refuse_stack(is_stack: bool) -> None:
+    if is_stack:
+        raise ValueError(
+            "A stack is ranked without a reference. To compare one of its conditions with a "
+            "reference, take it by inav[...]."
+        )
+
+
+def _halve_scan(scan: Diffraction4DStereo, show: bool | None) -> list[Halves]:
+    scan_state.check_scan(scan)
+    with checks.clock("Reading the scan", show):
+        scan._calibrate_for_views(False, show)
+        recording = Recording.of_scan(scan)
+    return _trace_halves(recording, show)
+
+
+def _halve_views(views: ViewStack, show: bool | None) -> list[Halves]:
+    views._check_images(1)
+    with checks.clock("Reading the views", show):
+        recording = Recording.of_views(views)
+    return _trace_halves(recording, show)
+
+
+def _halve_map(maps: ViewStack, show: bool | None) -> list[Halves]:
+    if not hasattr(maps, "doubtful_mask"):
+        raise TypeError(
+            f"topology_score() is for dislocations, and this is a {type(maps).__name__}: begin "
+            "with detect_dislocations()."
+        )
+    with checks.clock("Reading the views", show):
+        recording = Recording.of_map(maps)
+    return _trace_halves(recording, show)
+
+
+def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
+    """Return the halves of a recording in space, or those of each of its images in the plane."""
+    views = recording.views
+    has_depths = views.n_views > 1 and views.metadata.has_item(INCIDENCE)
+    results = []
+    with stages(STAGES, "Reconstructed both halves", checks.wanted(show)) as job:
+        for stage, half in zip(STAGES[1:], recording.split(), strict=True):
+            job.begin(stage)
+            with defer_warnings():  # of a dose that the user has never chosen
+                maps = recording.detect(half)
+                results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
+    if has_depths:
+        return [_pair_networks(*results)]
+    return [_pair_images(results, view) for view in range(views.n_views)]
+
+
+def _pair_networks(first: DislocationNetwork, second: DislocationNetwork) -> Halves:
+    return Halves(
+        build_graph(first), build_graph(second), first.pixel_size, first.units, Source.HALVES
+    )
+
+
+def _pair_images(maps: Sequence[Any], view: int) -> Halves:
+    pixel_size, units = maps[0]._image_axes()
+    graphs = []
+    for half in maps:
+        lines = [np.pad(line, ((0, 0), (0, 1))) for line in half.measure(view=view).lines]
+        graphs.append(LineGraph.of_lines(lines, CONTACT_PX * pixel_size))
+    return Halves(graphs[0], graphs[1], pixel_size, units, Source.HALVES_IN_PLANE)
+
+
+def _score_or_rank(conditions: list[Halves], stack: ViewStack, limits: Tolerance | None) -> Score:
+    return conditions[0].score(limits) if len(conditions) == 1 else _rank(conditions, stack, limits)
+
+
+def _rank(conditions: list[Halves], stack: Any, limits: Tolerance | None) -> ConditionRanking:
+    """Score some conditions, which lie along the last navigation axis of a stack."""
+    labels = label_conditions(stack)
+    if len(labels) != len(conditions):
+        raise ValueError(
+            "The frames of this stack have several views, but no incidences: give them by "
+            "set_incidence(), or take one view by inav[...]."
+        )
+    return ConditionRanking([halves.score(limits) for halves in conditions], labels)

@@ -1,0 +1,37 @@
+"""One image is split into two with independent noise."""
+
+import numpy as np
+import pytest
+from scipy import ndimage
+
+from hyperspy_stereo.image.halves import measure_noise, split_noise
+
+Y, X = np.mgrid[:200, :240]
+SPECIMEN = (100 + 4 * X) * (1 - 0.3 * np.exp(-(((Y + X / 3) % 40 - 20) ** 2) / 8))
+
+
+def record(seed=0):
+    return np.random.default_rng(seed).poisson(SPECIMEN).astype(float)
+
+
+@pytest.mark.parametrize(("gain", "offset"), [(1, 0), (0.003, 5), (-7, 0)])
+def test_halves_have_independent_noise_of_twice_the_variance(gain, offset):
+    halves = split_noise(gain * record()[None] + offset)
+    first, second = (((half[0] - offset) / gain - SPECIMEN) / np.sqrt(SPECIMEN) for half in halves)
+    for columns in (slice(20, 80), slice(160, 220)):
+        covariance = np.cov(first[:, columns].ravel(), second[:, columns].ravel())
+        np.testing.assert_allclose(covariance, 2 * np.eye(2), atol=0.25)
+
+
+def test_interpolation_does_not_hide_the_noise():
+    shifted = ndimage.shift(record(), (0.5, 0.5), mode="nearest")
+    assert np.median(measure_noise(shifted) / np.sqrt(SPECIMEN)) == pytest.approx(1, abs=0.15)
+
+
+def test_margins_and_corners_get_no_noise_and_do_not_lower_it():
+    image, inside = record(), Y > 20
+    image[:, 140:] = 0
+    noise = measure_noise(image, inside)
+    assert not noise[:, 146:].any() and not noise[~inside].any()
+    assert np.median((noise / np.sqrt(SPECIMEN))[30:, :130]) == pytest.approx(1, abs=0.1)
+    assert not measure_noise(np.ones((40, 40))).any()

@@ -1,0 +1,120 @@
+"""The score without a reference: two halves of a scan, of segments, of a pair and of an image."""
+
+import gc
+import weakref
+
+import dask.array as da
+import hyperspy.api as hs
+import numpy as np
+import pytest
+
+from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
+from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
+
+
+@pytest.fixture(scope="module")
+def scan():
+    scan = load_demo_scan()[0].calibrate_disc(60)
+    return scan.calibrate_kikuchi().calibrate_rotation(defocus_sign=1)
+
+
+@pytest.fixture(scope="module")
+def of_scan(scan):
+    return scan.topology_score()
+
+
+@pytest.fixture(scope="module")
+def pairs():
+    clean = stereo_pair().isig[:160, :160]
+    noisy = clean.deepcopy()
+    noisy.data = clean.data + np.random.default_rng(0).normal(
+        0, 3 * clean.data.std(), (2, 160, 160)
+    )
+    return clean, noisy
+
+
+def test_a_scan_its_pair_and_its_map_have_one_score(scan, of_scan):
+    pair = scan.virtual_stereo()
+    assert of_scan.similarity > of_scan.chance + 0.4 and "upper bound" in repr(of_scan)
+    for step in (pair, pair.detect_dislocations()):
+        assert step.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
+
+
+def test_fewer_electrons_and_four_quadrants_score_lower(scan, of_scan):
+    faint = scan.deepcopy()
+    faint.data = np.random.default_rng(0).binomial(scan.data, 0.02).astype(scan.data.dtype)
+    assert faint.topology_score().similarity < of_scan.similarity - 0.1
+    assert scan.virtual_stereo(segments=4).topology_score().similarity < of_scan.similarity - 0.1
+
+
+def test_a_map_outlives_its_scan_and_follows_a_crop_but_no_file(scan, of_scan, tmp_path):
+    copy = scan.deepcopy()
+    maps, is_alive = copy.virtual_stereo().detect_dislocations(), weakref.ref(copy)
+    del copy
+    gc.collect()
+    assert is_alive() is None
+    height = maps.data.shape[1]
+    part = maps.isig[:, : height // 2].topology_score()
+    assert part.similarity > 0.4 and len(part.diagram) < len(of_scan.diagram)
+    maps.save(tmp_path / "maps.hspy")
+    with pytest.raises(ValueError, match="on its scan"):
+        hs.load(tmp_path / "maps.hspy").topology_score()
+
+
+@pytest.mark.parametrize("step", ["scan", "pair", "map"])
+def test_a_lazy_scan_is_read_once(scan, of_scan, step):
+    reads = []
+    lazy = scan.as_lazy()
+    blocks = da.from_array(scan.data, chunks=(16, -1, -1, -1))
+    lazy.data = blocks.map_blocks(
+        lambda block: reads.append(len(block)) or block, meta=blocks._meta
+    )
+    lazy.calibrate_disc(60).calibrate_kikuchi().calibrate_rotation(defocus_sign=1)
+    scored = lazy if step == "scan" else lazy.virtual_stereo()
+    scored = scored.detect_dislocations() if step == "map" else scored
+    reads.clear()
+    assert scored.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.1)
+    assert sum(reads) <= len(scan.data)
+
+
+def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
+    stack = hs.stack(pairs[::-1], show_progressbar=False)
+    ranking = stack.topology_score()
+    assert ranking.ranking.tolist() == [1, 0] and ranking.best == "1"
+    assert ranking[1].similarity == pairs[0].topology_score().similarity
+    low, high = ranking.interval.T
+    assert (low <= ranking.final).all() and (ranking.final <= high).all() and (low < high).any()
+    assert ranking.to_dataframe()["rank"].tolist() == [2, 1] and len(ranking.plot().patches) == 2
+    assert "upper bound" in ranking._repr_html_()
+    np.testing.assert_array_equal(stack.detect_dislocations().topology_score().final, ranking.final)
+
+
+def test_a_map_of_a_pair_is_scored_with_its_own_options_also_from_a_file(pairs, tmp_path):
+    pair = pairs[0]
+    default = pair.topology_score()
+    assert pair.detect_dislocations().topology_score().similarity == default.similarity
+    ridges = pair.detect_dislocations("ridge")
+    ridges.save(tmp_path / "maps.hspy")
+    reopened = hs.load(tmp_path / "maps.hspy").topology_score()
+    assert reopened.similarity == ridges.topology_score().similarity != default.similarity
+
+
+def test_images_without_incidences_are_scored_in_their_plane(pairs):
+    images = np.stack([pair.data[0] for pair in pairs])
+    assert StereoPair(images).detect_dislocations().topology_score().ranking.tolist() == [0, 1]
+    single = Micrograph(images[0]).detect_dislocations().topology_score()
+    assert single.similarity > 0.6 and "in its plane" in repr(single)
+
+
+def test_a_recording_without_lines_scores_zero_and_says_why():
+    noise = np.random.default_rng(0).normal(100, 1, (2, 64, 64))
+    score = StereoPair.from_images(*noise, stereo_angle=5).topology_score()
+    assert score.similarity == 0 and "No lines were found" in repr(score)
+
+
+def test_drawn_masks_need_a_truth(pairs):
+    with pytest.raises(TypeError, match="not made by detect_dislocations"):
+        DislocationMap.from_masks(np.zeros((2, 160, 160)), pairs[0]).topology_score()
