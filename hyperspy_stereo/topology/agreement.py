@@ -52,6 +52,8 @@ class Agreement:
     reference: Coverage
     tolerance: Tolerance
     depth_offset: float  # that was added to the reference
+    # Of the length that was seen, which is in these networks at all; the rest counts as unmatched.
+    placed_fraction: float = 1.0
 
     @classmethod
     def of_graphs(cls, lines: LineGraph, reference: LineGraph, tolerance: Tolerance) -> Agreement:
@@ -102,7 +104,7 @@ class Agreement:
         points = np.column_stack([positions, positions @ slopes + signs[2] * heights])
         flipped = samples._replace(points=points)
         agreement = self._of_samples(flipped, self.reference.samples, self.tolerance)
-        return float(agreement.total.similarity)
+        return self.placed_fraction * float(agreement.total.similarity)
 
     def _tally_tiles(self) -> np.ndarray:
         """Return the sums of a `Tally` in each tile of the field, (6, tiles)."""
@@ -113,7 +115,8 @@ class Agreement:
         lengths, counts = [], np.zeros((2, N_TILES**2))
         for samples, is_matched, breaks, *_ in (self.lines, self.reference):
             tiles = (N_TILES * (samples.points[:, :2] - corner) / size).astype(int) @ (1, N_TILES)
-            lengths.append(np.bincount(tiles, samples.lengths * is_matched, N_TILES**2))
+            matched_lengths = self.placed_fraction * samples.lengths * is_matched
+            lengths.append(np.bincount(tiles, matched_lengths, N_TILES**2))
             lengths.append(np.bincount(tiles, samples.lengths, N_TILES**2))
             branches = samples.branches[is_matched]
             fractions_of_branch = 1 / np.bincount(branches)[branches]

@@ -222,6 +222,7 @@ class NetworkTopology:
         cut and each false join.
     f1 : float
         Harmonic mean of the fractions of both lengths that the other network has at that position.
+        For two halves, lines that were detected but got no depth count as well.
     chance : float
         The similarity of the same lines once they are flipped within their foil.
     interval : (float, float)

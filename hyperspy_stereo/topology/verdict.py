@@ -100,12 +100,16 @@ def describe_agreement(
         (names["added"], _describe_unmatched(agreement.lines, units)),
         (names["cut"], _describe_breaks(agreement.reference)),
         (names["joined"], _describe_breaks(agreement.lines)),
-        ("tolerance", f"{lateral} in the image{in_depth}"),
     ]
+    if agreement.placed_fraction < 1:
+        rows.append(
+            ("seen, but left without a depth", f"{100 * (1 - agreement.placed_fraction):.0f} %")
+        )
+    rows.append(("tolerance", f"{lateral} in the image{in_depth}"))
     if source == Source.REFERENCE:
         remarks = doubt_reference(agreement, chance, units)
     elif agreement.total.all_lines + agreement.total.all_reference == 0:
-        remarks = ["No lines were found in either half."]
+        remarks = ["Neither half gives any lines."]
     else:
         remarks = [UPPER_BOUND]
     return Description(source.value, rows, remarks)

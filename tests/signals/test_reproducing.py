@@ -112,9 +112,18 @@ def test_images_without_incidences_are_scored_in_their_plane(pairs):
 def test_a_recording_without_lines_scores_zero_and_says_why():
     noise = np.random.default_rng(0).normal(100, 1, (2, 64, 64))
     score = StereoPair.from_images(*noise, stereo_angle=5).topology_score()
-    assert score.similarity == 0 and "No lines were found" in repr(score)
+    assert score.similarity == 0 and "Neither half" in repr(score)
 
 
 def test_drawn_masks_need_a_truth(pairs):
     with pytest.raises(TypeError, match="not made by detect_dislocations"):
         DislocationMap.from_masks(np.zeros((2, 160, 160)), pairs[0]).topology_score()
+
+
+def test_lines_that_get_no_depth_lower_the_score(pairs):
+    half_hidden = pairs[0].deepcopy()
+    right = half_hidden.data[1]
+    right[80:] = np.random.default_rng(0).normal(np.median(right), 0.1 * right.std(), (80, 160))
+    score = half_hidden.topology_score()
+    assert score.similarity < pairs[0].topology_score().similarity - 0.1
+    assert "without a depth" in repr(score)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -14,6 +15,7 @@ from hyperspy_stereo.crystallography.structure.topology_score import (
     check_tolerance,
 )
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.time_series import MapSeries
 
 STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
+REASONS_FOR_NO_DEPTH = "unmatched", "low confidence"
 Limits = tuple[float, float] | None
 Score = NetworkTopology | ConditionRanking
 
@@ -45,6 +48,7 @@ class Halves(NamedTuple):
     pixel_size: float
     units: str
     source: Source
+    placed_fraction: float = 1.0  # of the detected length, which has got a depth
 
     def score(self, tolerance: Tolerance | None) -> NetworkTopology:
         """Compare the halves, by default within their own tolerance."""
@@ -53,6 +57,7 @@ class Halves(NamedTuple):
             extent = np.mean([estimate_thickness(self.first), estimate_thickness(self.second)])
             tolerance = choose_tolerance(self.pixel_size, float(extent))
         agreement = Agreement.of_graphs(self.first, self.second, tolerance)
+        agreement = replace(agreement, placed_fraction=self.placed_fraction)
         return NetworkTopology(
             self.first, self.second, self.units, agreement=agreement, source=self.source
         )
@@ -158,9 +163,15 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
 
 
 def _pair_networks(first: DislocationNetwork, second: DislocationNetwork) -> Halves:
-    return Halves(
-        build_graph(first), build_graph(second), first.pixel_size, first.units, Source.HALVES
-    )
+    # In heavy noise only the clearest lines get a depth, and those few would agree well.
+    placed = unplaced = 0.0
+    for network in (first, second):
+        lengths = network.rejected.set_index("reason")["length"]
+        placed += lengths.filter([CONFIRMED, UNCONFIRMED]).sum()
+        unplaced += lengths.filter(REASONS_FOR_NO_DEPTH).sum()
+    fraction = float(placed / (placed + unplaced)) if unplaced else 1.0
+    graphs = build_graph(first), build_graph(second)
+    return Halves(*graphs, first.pixel_size, first.units, Source.HALVES, fraction)
 
 
 def _pair_images(maps: Sequence[Any], view: int) -> Halves:
