@@ -174,6 +174,7 @@ def said(scan):
         "image": dark_field,
         "changing": interleaved_tilts(),
         "pair": pair,
+        "quick_pair": pair + np.random.default_rng(0).normal(0, 20, (256, 256)),
         "masks": masks,
         "maps": detected,
         "views": pair,

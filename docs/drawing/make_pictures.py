@@ -341,6 +341,28 @@ def topology() -> None:
     score.plot().savefig(HERE / "topology_score.png", dpi=100)
 
 
+def reproducibility() -> None:
+    """Five doses ranked without a truth, and the two halves of one of them."""
+    import hyperspy.api as hs
+
+    kinds = "line", "threading"
+    foil = simulation.random_specimen(
+        13, "TiAl", (288, 288), 160.0, 16, kinds, n_boundaries=0, distractors=False
+    )
+    doses = 3, 10, 30, 100, 1000
+    microscopes = (simulation.Microscope(dose=dose, pixel_size=2.0) for dose in doses)
+    pairs = [simulation.simulate_stereo_pair(foil, each, 6, seed=1)[0] for each in microscopes]
+    ranking = hs.stack(pairs).topology_score()
+    ranking.labels = [str(dose) for dose in doses]
+    figure, (left, right) = plt.subplots(
+        1, 2, figsize=(9.5, 3.8), width_ratios=(1, 1.1), layout="constrained"
+    )
+    ranking.plot(left).set_xlabel("electrons per pixel")
+    ranking[2].plot(right)
+    right.set_title(f"{doses[2]} electrons: {right.get_title()}", fontsize="medium")
+    figure.savefig(HERE / "reproducibility.png", dpi=100)
+
+
 def _pair_view(seed: int, crystal: str) -> tuple:
     """Left view of a pair with its detections and labels."""
     specimen = simulation.random_specimen(
@@ -427,6 +449,6 @@ if __name__ == "__main__":
         detection,
         segments,
     )
-    for make in (*pages, particles, atoms, regions, low_dose, time_series, topology):
+    for make in (*pages, particles, atoms, regions, low_dose, time_series, topology, reproducibility):
         make()
         plt.close("all")
