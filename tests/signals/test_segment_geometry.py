@@ -7,6 +7,7 @@ import pytest
 from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.scan.segments.amplifiers import are_inverted, find_opposite_images
+from hyperspy_stereo.scan.segments.orders import find_arrangement
 from hyperspy_stereo.signals import loading
 from hyperspy_stereo.signals.steps.few_views.apertures import read_apertures
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import (
@@ -232,3 +233,16 @@ def test_load_takes_the_quadrants_out_of_a_file_with_several_images(tmp_path, mo
     stack = load(tmp_path / "velox.dm4")
     assert stack.data.min(axis=(1, 2)).astype(int).tolist() == [4, 2, 1, 5]
     assert StereoPair.from_segments(stack, convergence_angle=40).n_views == 4
+
+
+def test_an_order_that_no_exchange_of_neighbours_improves_is_found():
+    azimuths = np.radians(np.arange(8) * 45)
+    directions = np.column_stack([np.cos(azimuths), np.sin(azimuths)])
+    true = np.array([0, 1, 5, 3, 4, 2, 6, 7])
+    images = np.random.default_rng(0).random((8, 32, 32))
+    images += 5 * images[(np.arange(8) + 1) % 8]  # alike in the given order, which misleads
+
+    def score(order):
+        return np.full(24, 10.0 * np.array_equal(order, true))
+
+    np.testing.assert_array_equal(find_arrangement(directions, score, images).order, true)

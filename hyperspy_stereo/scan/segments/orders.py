@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
-from itertools import permutations
+from itertools import combinations, permutations
 from typing import NamedTuple
 
 import numpy as np
@@ -18,7 +18,9 @@ from scipy import ndimage
 #: Returns how well an order fits at rotations that divide 360° evenly, with the specimen beyond the
 #: focus. Higher is better, and a difference of 1 is just significant.
 Scorer = Callable[[np.ndarray], np.ndarray]
+Rearranger = Callable[[tuple[int, ...]], Iterator[tuple[int, ...]]]
 
+MIN_CLEAR_LEAD = 2.0  # of an order over its neighbours, at which the search ends
 MIN_SECTORS = 3  # in a ring; fewer have no order
 RADIUS_DECIMALS = 2  # of the largest radius; segments that agree to these form a ring
 MAX_SPACING_ERROR_DEG = 3.0  # of sectors that divide their ring evenly
@@ -143,9 +145,12 @@ def _search_listings(table: np.ndarray, score: Scorer, images: np.ndarray) -> Ar
         has_shuffled_rings = listing.rings not in (given.rings, given.rings[::-1])
         return float(scores_of(listing).max()) - n_changes - has_shuffled_rings
 
-    def climb(listing: _Listing) -> _Listing:
+    def leads_of(listing: _Listing) -> list[float]:
+        return [scores_of(listing).max() - scores_of(each).max() for each in _vary_sectors(listing)]
+
+    def climb(listing: _Listing, rearrange: Rearranger = _rearrange) -> _Listing:
         while True:
-            neighbours = [*_vary_sectors(listing), *_vary_rings(listing)]
+            neighbours = [*_vary_sectors(listing, rearrange), *_vary_rings(listing)]
             better = max(neighbours, key=merit)
             if merit(better) <= merit(listing):
                 return listing
@@ -157,7 +162,14 @@ def _search_listings(table: np.ndarray, score: Scorer, images: np.ndarray) -> Ar
         if cycle != given.sectors:
             starts.append(given._replace(sectors=cycle))
     best = max(map(climb, starts), key=merit)
-    leads = [scores_of(best).max() - scores_of(rival).max() for rival in _vary_sectors(best)]
+    if min(leads_of(best)) < MIN_CLEAR_LEAD and n_sectors <= MAX_PERMUTED_SECTORS:
+        # A wrong order leads its neighbours narrowly. So does any order of images that show little,
+        # in which a wider search finds only noise: its result must be clear to count.
+        starts = [best._replace(rings=rings) for rings in {given.rings, given.rings[::-1]}]
+        rival = max((climb(start, _rearrange_widely) for start in starts), key=merit)
+        if merit(rival) > merit(best) + 1 and min(leads_of(rival)) > 1:
+            best = rival
+    leads = leads_of(best)
     return Arrangement(
         order_of(best),
         scores_of(best),
@@ -177,10 +189,10 @@ def _chain_by_likeness(images: np.ndarray) -> tuple[int, ...]:
     return tuple(cycles[totals.round(6).argmax()].tolist())
 
 
-def _vary_sectors(listing: _Listing) -> list[_Listing]:
+def _vary_sectors(listing: _Listing, rearrange: Rearranger | None = None) -> list[_Listing]:
     """Return the neighbours of a listing; all begin with sector 0, as a rotation does the rest."""
     cycles = set()
-    for sectors in _rearrange(listing.sectors):
+    for sectors in (rearrange or _rearrange)(listing.sectors):
         first = sectors.index(0)
         cycles.add(sectors[first:] + sectors[:first])
     return [listing._replace(sectors=cycle) for cycle in sorted(cycles - {listing.sectors})]
@@ -197,6 +209,23 @@ def _rearrange(items: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
         exchanged = list(items)
         exchanged[index - 1], exchanged[index] = items[index], items[index - 1]
         yield tuple(exchanged)
+
+
+def _rearrange_widely(items: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
+    """Yield the items with any two exchanged, any run reversed, and any one moved elsewhere."""
+    for first, last in combinations(range(len(items)), 2):
+        before, (head, *middle, tail), after = (
+            items[:first],
+            items[first : last + 1],
+            items[last + 1 :],
+        )
+        for run in (
+            (tail, *middle, head),
+            (tail, *middle[::-1], head),
+            (*middle, tail, head),
+            (tail, head, *middle),
+        ):
+            yield *before, *run, *after
 
 
 def _is_evenly_spaced(azimuths: np.ndarray) -> bool:
