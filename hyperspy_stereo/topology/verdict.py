@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     import pandas as pd
 
 MAX_UNRELATED_SIMILARITY, MIN_LEAD_OVER_CHANCE = 0.5, 0.05
-UPPER_BOUND = "Errors that both halves share go unseen, so this score is an upper bound."
+UPPER_BOUND = (
+    "Errors that both halves share go unseen, so this is an upper bound for the accuracy at half "
+    "the dose."
+)
 WAYS_TO_A_SCORE = (
     "A network alone has no score. Compare it with a truth by topology_score(reference), or see "
     "how well its lines reproduce by topology_score() of their scan, pair or map."
