@@ -5,7 +5,8 @@
 The scan is that of the demo, repeated and spread over more pixels. Times are also given in plain
 readings of the file, on all cores and into buffers that stay in their caches. The steps follow each
 other on one lazy scan in a new process, after a small file has compiled the kernels; imports are
-not counted. GB is the most memory so far. Bytes are counted on Linux only.
+not counted. GB is the most memory so far. Bytes are counted on Linux only. In one more process, the
+scan is reconstructed with the calibration of a part of it.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ Result = TypeVar("Result")
 STEP_NM, ANGLE_MRAD = 3.0, 60.0
 DESCAN, FULL_SCALE = 0.025, 4095  # fraction of the detector across the scan; counts
 PLAIN_BUFFER_BYTES = 2**18
+EARLIER_SIDE = 96  # positions, of the scan whose calibration is reused
 
 
 def add_faults(patterns: np.ndarray, row: int, side: int) -> None:
@@ -103,8 +105,8 @@ def bytes_read() -> float:
     return float(counters.read_text().split()[1]) if counters.exists() else np.nan
 
 
-def measured_steps(path: Path, refines: bool) -> list[str]:
-    """Return a row of the table for each step of the main job."""
+def measured_steps(path: Path, refines: bool, reuses: bool) -> list[str]:
+    """Return a row of the table for each step of the main job, or that of a reused calibration."""
     import hyperspy.api as hs
     import torch  # noqa: F401 (so that its import is not timed)
 
@@ -122,6 +124,11 @@ def measured_steps(path: Path, refines: bool) -> list[str]:
         rows.append(f"{name:14s}{figures}")
         return result
 
+    if reuses:
+        earlier = opened(path).inav[:EARLIER_SIDE, :EARLIER_SIDE]
+        earlier.calibrate_disc(ANGLE_MRAD).calibrate_kikuchi().calibrate_rotation(defocus_sign=1)
+        measured("reused", lambda: scan.calibrate_like(earlier).reconstruct())
+        return rows[1:]
     lines = measured("reconstruct", lambda: scan.reconstruct(ANGLE_MRAD, defocus_sign=1))
     image = measured("refocus", scan.refocus)
     measured("refocus again", scan.refocus)
@@ -132,9 +139,9 @@ def measured_steps(path: Path, refines: bool) -> list[str]:
     return [*rows, f"{lines.n_lines} lines, sharpest at {depth:.0f} nm"]
 
 
-def in_new_process(path: Path, refines: bool) -> list[str]:
+def in_new_process(path: Path, refines: bool, reuses: bool = False) -> list[str]:
     with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-        return pool.submit(measured_steps, path, refines).result()
+        return pool.submit(measured_steps, path, refines, reuses).result()
 
 
 def main() -> None:
@@ -154,6 +161,7 @@ def main() -> None:
         print(f"{opened(path).data.shape}, {path.stat().st_size / 1e9:.1f} GB")
         print(f"{'':14s}     s  in plain readings  file read  GB")
         print(*in_new_process(path, options.refine), sep="\n")
+        print(*in_new_process(path, refines=False, reuses=True))
 
 
 if __name__ == "__main__":
