@@ -83,6 +83,7 @@ SUBJECTS = {
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],
     "loops": [],
     "topology": [],
+    "denoising": [],
     "sizes": [],
 }
 SMALL_SAMPLE = {

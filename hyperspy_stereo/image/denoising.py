@@ -12,6 +12,7 @@ from scipy import ndimage
 from tqdm import tqdm
 
 from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.image.sparse_counts import find_sparse_counts
 
 #: Draws noise like that of the images.
 Noise = Callable[[np.random.Generator], NDArray[np.float32]]
@@ -232,8 +233,13 @@ def image_noise(
         ]
         return np.array(resampled, np.float32)
 
-    # High-pass filters; the second needs only two known neighbours.
     recorded = np.ones(shape, bool) if known is None else known
+    if positions is None and (electrons := find_sparse_counts(views, recorded)) is not None:
+        # Normal noise on a few counts can be rounded away: a network would learn that instead.
+        kept_fraction = 1 / (1 + SETTINGS.added**2)
+        return lambda rng: electrons.draw_thinning(rng, kept_fraction) / SETTINGS.added
+
+    # High-pass filters; the second needs only two known neighbours.
     for kernel in (np.outer([1, -2, 1], [1, -2, 1]), np.array([[0, 1, -1]])):
         whole = ndimage.binary_erosion(recorded, kernel != 0)
         if whole.sum() > 500:

@@ -101,3 +101,21 @@ def test_an_empty_image_stays_empty(seed):
     clean = StereoPair.from_images(*flat, 6, "tiltless").denoise(steps=60, show_progressbar=False)
     assert clean.data.std() < 0.3 * flat.std()
     assert not clean.detect_dislocations(show_progressbar=False).mask().any()
+
+
+@pytest.mark.parametrize(("gain", "offset"), [(1, 0), (7.3, 100), (-2, 255)])
+def test_few_counts_are_thinned_so_that_input_and_target_are_independent(gain, offset):
+    level = np.tile(np.linspace(0.3, 2, 200), (1, 200, 1))
+    counts = np.random.default_rng(0).poisson(level)
+    drawn = image_noise(gain * counts + offset)(np.random.default_rng(1)) / gain
+    added = denoising.SETTINGS.added
+    given, target = counts + added * drawn - level, counts - drawn / added - level
+    # Normal noise would leave the two uncorrelated too, but the target predictable from the input.
+    for values in np.array_split(target.ravel()[np.argsort(given, axis=None)], 8):
+        assert abs(values.mean()) < 0.12
+    assert not drawn[counts == 0].any()
+
+
+def test_clipped_normal_noise_is_not_taken_for_counts():
+    clipped = np.random.default_rng(0).normal(5, 3, (1, 100, 100)).clip(0)
+    assert image_noise(clipped)(np.random.default_rng(1))[clipped == 0].all()
