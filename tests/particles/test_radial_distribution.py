@@ -249,3 +249,19 @@ def test_nothing_is_extrapolated_below_the_overlap():
     near = seen.r < 3.0
     np.testing.assert_allclose(sharp.g[near], seen.g[near])
     assert (sharp.g[~near] < 10).all() and np.isfinite(sharp.error).all()
+
+
+def test_a_peak_of_few_pairs_in_many_bins_is_found_and_none_in_random_points():
+    box, found, false = (200, 200, 200), [], []
+    for seed in range(30):
+        rng = np.random.default_rng(seed)
+        points = rng.uniform(0, 200, (120, 3))
+        false.append(np.isfinite(radial_distribution(points, box, 0.4, 24).first_peak().position))
+        steps = Rotation.random(20, seed).apply((1, 0, 0)) * rng.normal(6, 0.8, (20, 1))
+        paired = np.vstack([points, points[:20] + steps])
+        found.append(radial_distribution(paired, box, 0.4, 24).first_peak()[:2])
+    positions, errors = np.transpose(found)
+    assert (
+        np.abs(positions - 5.8).max() < 1.5 and np.mean(np.abs(positions - 5.8) < 2 * errors) > 0.8
+    )
+    assert sum(false) <= 1

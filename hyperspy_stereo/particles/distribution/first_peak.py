@@ -6,7 +6,11 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import numpy as np
-from scipy import optimize
+from scipy import ndimage, optimize, special
+
+POOLED_BINS = 1, 2, 4, 8
+MAX_FALSE_ALARM = 1e-4  # probability for each of some hundred pools of bins
+MIN_POOLED_G = 1.5  # an unevenly filled slab gives less, over many bins
 
 
 class Peak(NamedTuple):
@@ -98,3 +102,48 @@ def _bump(x: np.ndarray, y: np.ndarray, spread: np.ndarray, origin: float, width
     return Peak(
         origin + position, uncertain, float(np.exp(height)), float(np.exp(height) * error[1])
     )
+
+
+def find_first_excess(
+    counts: np.ndarray, expected: np.ndarray, variance: np.ndarray
+) -> slice | None:
+    """Return the first run of bins that, pooled with neighbours, have more pairs than by chance."""
+    is_in_excess = np.zeros(len(counts), bool)
+    for n_bins in POOLED_BINS:
+        if n_bins > len(counts):
+            break
+        window = np.ones(n_bins)
+        found, by_chance, scatter = (
+            np.convolve(each, window, "valid") for each in (counts, expected, variance)
+        )
+        # In clusters the pairs come in bunches, and only each bunch is an independent event.
+        bunch = np.maximum(scatter / np.maximum(found, 1), 1)
+        probability = special.gammainc(np.maximum(found / bunch, 1e-9), by_chance / bunch)
+        is_significant = (probability < MAX_FALSE_ALARM) & (found > MIN_POOLED_G * by_chance)
+        is_in_excess |= np.convolve(is_significant, window) > 0
+    runs = ndimage.find_objects(ndimage.label(is_in_excess)[0])
+    return runs[0][0] if runs else None
+
+
+def locate_sparse_peak(
+    r: np.ndarray, counts: np.ndarray, expected: np.ndarray, bins: slice
+) -> Peak:
+    """Return the maximum of a smoothed g(r) within some bins, each of which has only a few pairs.
+
+    The smoothing follows Silverman's rule for those pairs, and resampling them gives the errors.
+    """
+    weights = np.maximum(counts[bins], 0)
+    excess = np.maximum(weights / expected[bins] - 1, 0)
+    centre = np.average(r[bins], weights=excess)
+    std = np.sqrt(np.average((r[bins] - centre) ** 2, weights=excess))
+    bin_width = r[1] - r[0]
+    bandwidth = max(1.06 * std * weights.sum() ** -0.2, bin_width / 2)
+
+    fine = np.linspace(r[bins][0], r[bins][-1], 200)
+    kernel = np.exp(-0.5 * ((r[:, None] - fine) / bandwidth) ** 2)
+    draws = np.random.default_rng(0).poisson(np.maximum(counts, 0), (300, len(r)))
+    curve, *drawn = np.vstack([counts, draws]) @ kernel / (expected @ kernel)
+    positions, heights = fine[np.argmax(drawn, axis=1)], np.max(drawn, axis=1)
+    position_error = np.hypot(positions.std(), bin_width / np.sqrt(12))
+    values = fine[curve.argmax()], position_error, curve.max(), heights.std()
+    return Peak(*map(float, values))

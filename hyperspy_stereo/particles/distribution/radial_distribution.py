@@ -18,7 +18,12 @@ from hyperspy_stereo.particles.distribution.depth_uncertainty import (
     sharpened,
 )
 from hyperspy_stereo.particles.distribution.distribution_file import save_distribution
-from hyperspy_stereo.particles.distribution.first_peak import Peak, fitted_peak
+from hyperspy_stereo.particles.distribution.first_peak import (
+    Peak,
+    find_first_excess,
+    fitted_peak,
+    locate_sparse_peak,
+)
 from hyperspy_stereo.particles.distribution.pair_counts import (
     expected_by_depth,
     expected_pairs,
@@ -31,6 +36,7 @@ if TYPE_CHECKING:
 
 
 FEWEST = 10  # particles that g(r) needs
+MIN_FITTED_PAIRS = 20  # in the highest bin of a peak, for a fit to its single bins
 
 
 @dataclass(frozen=True, eq=False)
@@ -118,13 +124,23 @@ class RadialDistribution:
             return np.where(self.counts > 0, self.error / np.maximum(self.g, 1e-300), np.inf)
 
     def first_peak(self) -> Peak:
-        """The first significant maximum; NaN if no bin exceeds 1 by three sigma.
+        """The first significant maximum; NaN if neither one bin nor a few together exceed chance.
 
-        From a cubic through ln g around it; after :meth:`deconvolved`, from the spline.
+        From a cubic through ln g around it; after :meth:`deconvolved`, from the spline. A peak of
+        few pairs in each bin is smoothed instead, which lowers its height.
         """
         g, error = self.g, self.error
         smooth = np.convolve(np.pad(g, 1, mode="edge"), [0.25, 0.5, 0.25], mode="valid")
         high = g > 1 + 3 * error
+        excess = find_first_excess(self.counts, self.expected, self.variance)
+        if excess is not None and not high[: excess.start].any():
+            highest = excess.start + int(np.argmax(smooth[excess]))
+            if self.law is not None and not high[excess].any():
+                return self.law.peak(self.edges[excess.start], self.edges[excess.stop])
+            if self.law is None and not (
+                high[highest] and self.counts[highest] >= MIN_FITTED_PAIRS
+            ):
+                return locate_sparse_peak(self.r, self.counts, self.expected, excess)
         if not high.any():
             return Peak(*[float("nan")] * 4)
         first = int(np.argmax(high))
