@@ -73,9 +73,10 @@ class TimeSeries(Sequence[Any]):
             A row for each particle or line of each frame: its number (`particle` or `line`, the
             same in all frames), `frame`, `time`, `row` (its index in the result of that frame),
             `born` and `died` (its first and last frame). Of particles x, y, z without the drift,
-            their sigma, radius and the `speed`; of lines `length`, `swept` (area in space since it
-            was last seen, to whichever side), `speed` (that area over the time, and over the length
-            that both frames show) and `swept_in_image`. Noise of the depths adds to the first two.
+            their sigma, radius and the `speed`; ``x + drift_x`` is the position in the frame. Of
+            lines `length`, `swept` (area in space since it was last seen, to whichever side),
+            `speed` (that area over the time, and over the length that both frames show) and
+            `swept_in_image`. Noise of the depths adds to the first two.
 
         Raises
         ------
@@ -116,6 +117,7 @@ class TimeSeries(Sequence[Any]):
         points, sigmas = [c.points for c in self.results], [c.sigma for c in self.results]
         numbers, drift = link_points(points, sigmas, reach, gap)
         for frame, cloud in enumerate(self.results):
+            drifts = dict(zip(("drift_x", "drift_y", "drift_z"), drift[frame], strict=True))
             names = ("x", "y", "z", "sigma_x", "sigma_y", "sigma_z", "radius")
             values = (*(cloud.points - drift[frame]).T, *cloud.sigma.T, cloud.radius)
             yield {
@@ -124,6 +126,7 @@ class TimeSeries(Sequence[Any]):
                 "time": self.times[frame],
                 **dict(zip(names, values, strict=True)),
                 "row": np.arange(len(cloud)),
+                **drifts,
             }
 
     def _lines(self, reach: float | None, gap: int) -> Iterator[dict[str, Any]]:

@@ -7,6 +7,9 @@ import pytest
 from scipy import ndimage as ndi
 
 from hyperspy_stereo import ParticleMap, StereoPair
+from hyperspy_stereo.particles.detection.masks import measure_masks
+from hyperspy_stereo.particles.detection.outlines import labelled_particles
+from hyperspy_stereo.particles.detection.siblings import find_missed_siblings
 
 SIDE, NUMBER, ANGLE = 400, 40, 6.0
 
@@ -99,3 +102,16 @@ def test_masks_that_do_not_fit_are_refused():
         ParticleMap.from_masks([label[:50] for label in labels], views)
     with pytest.raises(TypeError, match="must be a StereoPair"):
         ParticleMap.from_masks(labels, np.zeros((4, 9, 9)))
+
+
+def test_beads_that_are_like_those_outlined_are_added_and_other_spots_are_not():
+    y, x = np.mgrid[:120, :200]
+    centres = [(20 + 32 * k, 30 + 12 * k) for k in range(6)]
+    discs = [np.hypot(x - cx, y - cy) < 3.5 for cx, cy in centres]
+    others = 0.2 * (np.hypot(x - 150, y - 20) < 3.5) + (abs(y - 105) < 3) * (x < 90)
+    image = 1 - 0.5 * (np.sum(discs, axis=0) + others)
+    image += np.random.default_rng(0).normal(0, 0.05, image.shape)
+    labels = ndi.label(np.any(discs[:4], axis=0))[0]
+    added = measure_masks(image, find_missed_siblings(image, labelled_particles(image, labels)))
+    np.testing.assert_allclose(sorted(added.positions.tolist()), centres[4:], atol=0.6)
+    assert not find_missed_siblings(image, labelled_particles(image, labels * (labels < 3)))

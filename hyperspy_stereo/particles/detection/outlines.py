@@ -15,6 +15,7 @@ from hyperspy_stereo.particles.detection.masks import (
     snapped_to_edges,
 )
 from hyperspy_stereo.particles.detection.scale import check_diameter, check_polarity
+from hyperspy_stereo.particles.detection.siblings import find_missed_siblings
 from hyperspy_stereo.particles.detection.unet import WEIGHTS, segment_particles
 from hyperspy_stereo.particles.profile import Detections
 
@@ -30,7 +31,8 @@ def outlined_particles(
 ) -> Detections:
     """Find particles of any shape and size in a TEM, STEM or SEM image, each with its `outline`.
 
-    A U-Net reads the image at several scales, and particles on which these agree are kept.
+    A U-Net reads the image at several scales, and particles on which these agree are kept. Where
+    several are small, round and alike, the image is also searched for more of those.
 
     Parameters
     ----------
@@ -57,8 +59,10 @@ def outlined_particles(
     diameter = check_diameter(diameter, np.shape(image), any_size=True)
     image = np.asarray(image, float)
     labels = segment_particles(ndimage.gaussian_filter(image, blur), diameter, weights)
-    masks = masks_of_labels(snapped_to_edges(image, labels))
-    return measure_masks(image, large_enough(masks, diameter), polarity)
+    masks = large_enough(masks_of_labels(snapped_to_edges(image, labels)), diameter)
+    found = measure_masks(image, masks, polarity)
+    siblings = find_missed_siblings(image, found)
+    return measure_masks(image, masks + siblings, polarity) if siblings else found
 
 
 def labelled_particles(image: NDArray, labels: NDArray) -> Detections:
