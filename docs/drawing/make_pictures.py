@@ -449,6 +449,15 @@ if __name__ == "__main__":
         detection,
         segments,
     )
-    for make in (*pages, particles, atoms, regions, low_dose, time_series, topology, reproducibility):
+    for make in (
+        *pages,
+        particles,
+        atoms,
+        regions,
+        low_dose,
+        time_series,
+        topology,
+        reproducibility,
+    ):
         make()
         plt.close("all")

@@ -166,3 +166,33 @@ def test_tiles_find_the_same_particles(monkeypatch):
     whole = views.detect_particles(3, "refocused").reconstruct()
     monkeypatch.setattr(focal_stack, "TILE_PX", 50)
     assert len(views.as_lazy().detect_particles(3, "refocused").reconstruct()) == len(whole) == 10
+
+
+def suspension(count=80):
+    rng = np.random.default_rng(0)
+    points = rng.uniform((5, 5, 0), (95, 95, 120), (count, 3))
+    return points, segment_incidence(3.0)
+
+
+@pytest.mark.slow
+def test_views_with_very_unequal_counts_warn():
+    points, incidence = suspension()
+    images = [
+        particle_views(points[:count], 1.6, [direction], (256, 256), noise=0.1).images[0]
+        for count, direction in zip((80, 25), incidence[::2], strict=True)
+    ]
+    with pytest.warns(ImageQualityWarning, match="very unequal numbers"):
+        StereoPair(np.array(images)).set_incidence(incidence[::2]).detect_particles()
+
+
+@pytest.mark.slow
+def test_particles_that_fade_away_from_the_focus_warn():
+    points, incidence = suspension()
+    is_near = points[:, 2] < 60
+    near, far = (
+        particle_views(part, 1.6, incidence, (256, 256), noise=0.05, seed=seed).images
+        for seed, part in enumerate((points[is_near], points[~is_near]))
+    )
+    maps = StereoPair(near + 0.5 * far).set_incidence(incidence).detect_particles()
+    with pytest.warns(ImageQualityWarning, match="far from the focus"):
+        maps.reconstruct()

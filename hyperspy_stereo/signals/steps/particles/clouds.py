@@ -28,9 +28,12 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
+    warn_user,
 )
 
 MAX_POSITION_ERROR = 0.2  # radii; irregular shapes do not move a centre further
+# Of the quarter of the particles that is farthest from the focus, over that of the nearest quarter.
+MIN_FAR_CONTRAST, MIN_PARTICLES_FOR_BLUR = 0.7, 40
 
 
 def particle_cloud(maps: ViewStack, depth_range):
@@ -79,6 +82,8 @@ def particle_cloud(maps: ViewStack, depth_range):
             )
     if geometry != "tilt" or _check_tilt_axis(detections, incidence, max(images.shape[1:])):
         _check_directions(match, incidence, geometry, all_depths=depth_range is None)
+    if geometry == "tiltless":
+        _warn_of_blur(match.points[:, 2], match.height)
     window, errors = valid_window(maps), match.errors
     if window is None and (rows.start, rows.stop) != (0, images.shape[1]):
         window = (0, images.shape[2] - 1, rows.start, rows.stop - 1)
@@ -205,6 +210,21 @@ def _showing(detections: list[Detections]) -> np.ndarray:
         stacklevel=4,
     )
     return ~blank if enough else np.ones(len(count), dtype=bool)
+
+
+def _warn_of_blur(depths: np.ndarray, heights: np.ndarray) -> None:
+    """Warn if particles fade with their distance from the focus, as wide segments blur them."""
+    if len(depths) < MIN_PARTICLES_FOR_BLUR:
+        return
+    nearest, *_, farthest = np.array_split(heights[np.argsort(np.abs(depths))], 4)
+    ratio = np.median(farthest) / np.median(nearest)
+    if ratio < MIN_FAR_CONTRAST:
+        warn_user(
+            f"The particles far from the focus have only {ratio:.0%} of the contrast of those near "
+            "it, and still further ones are likely to be missing. Call "
+            'detect_particles(method="refocused"), or focus on the middle of the specimen.',
+            ImageQualityWarning,
+        )
 
 
 def _check_tilt_axis(detections: list[Detections], incidence: np.ndarray, side: int) -> bool:

@@ -54,6 +54,7 @@ from hyperspy_stereo.signals.steps.particles.tables import (
 from hyperspy_stereo.signals.view_stack import INCIDENCE, RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
+    warn_user,
 )
 
 METHODS = {
@@ -67,6 +68,7 @@ METHODS = {
 SMALL_DIAMETER_PX = 5.0  # a single view can confuse smaller particles with texture
 MIN_MATCHED_FRACTION = 0.75  # of the detections of all views
 MIN_VIEWS_TO_REFOCUS = 4
+MIN_COUNT_RATIO, MIN_COMPARED = 0.6, 30  # of the particles in the poorest and the richest view
 DETECTORS: dict[str, Callable[..., Detections]] = {
     "hough": hough_particles,
     "contours": contour_particles,
@@ -160,6 +162,8 @@ def detected_particles(
     warn_of_strips(picture, views.shape[1])
 
     _warn_of_size(found, diameter, pixel_size, units)
+    if labels is None and pair.metadata.has_item(INCIDENCE):
+        _warn_of_counts(found)
     if method == "matched":
         _warn_of_shapes(found[0])
     known |= {"method": method, "picture_rows": np.array([picture.start, picture.stop])}
@@ -167,12 +171,12 @@ def detected_particles(
 
 
 def _needs_refocusing(views: ViewStack, found: list[Detections], diameter: float | None) -> bool:
-    """Return whether segments show particles too small or too faint to be found one by one."""
+    """Return whether segments show particles that cannot be found in each of them alone."""
     has_directions = views.metadata.has_item(INCIDENCE) and views.n_views >= MIN_VIEWS_TO_REFOCUS
     if not has_directions or views.geometry != "tiltless" or views.stereo_angle == 0:
         return False
     counts = np.array([len(own) for own in found])
-    if not counts.any():
+    if not counts.any() or _are_unequal(counts):
         return True
     size = diameter or 2 * np.median(np.concatenate([own.radius for own in found]))
     if size >= SMALL_DIAMETER_PX:
@@ -181,6 +185,24 @@ def _needs_refocusing(views: ViewStack, found: list[Detections], diameter: float
     matched = match.rejected["used"] / counts.sum()
     is_crowd = len(match) >= CROWD and matched > MIN_MATCHED_FRACTION / 2
     return matched < MIN_MATCHED_FRACTION and not is_crowd  # refocused, a crowd looks like texture
+
+
+def _are_unequal(counts: np.ndarray) -> bool:
+    """Return whether some views show far fewer particles than others; empty ones are left out."""
+    counts = counts[counts > 0]
+    return counts.max(initial=0) >= MIN_COMPARED and counts.min() < MIN_COUNT_RATIO * counts.max()
+
+
+def _warn_of_counts(found: list[Detections]) -> None:
+    """Warn if the views have very unequal numbers of particles."""
+    counts = [len(own) for own in found]
+    if _are_unequal(np.array(counts)):
+        warn_user(
+            f"The views show very unequal numbers of particles, from {min(counts)} to "
+            f"{max(counts)}, so that many may be missing from the cloud. Look at them by "
+            "plot_particles(view=...), and give detect_particles(diameter=...).",
+            ImageQualityWarning,
+        )
 
 
 def _refocused_map(
