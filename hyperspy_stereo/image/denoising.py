@@ -13,6 +13,9 @@ from tqdm import tqdm
 
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.sparse_counts import find_sparse_counts
+from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
+
+MIN_GAIN_SIGNIFICANCE = 2.0  # in standard errors, of the network over the blur on held-out tiles
 
 #: Draws noise like that of the images.
 Noise = Callable[[np.random.Generator], NDArray[np.float32]]
@@ -24,6 +27,7 @@ class DenoisingSettings:
 
     # px, the blurs that the network may start from.
     blurs: tuple[float, ...] = (0.5, 0.7, 1.0, 1.4, 2.0, 2.8, 4.0, 5.6, 8.0, 11.0)
+    blur_refinements: tuple[float, ...] = (0.8, 0.9, 1.0, 1.12)
     # Crops per step, and their side, px: on larger ones the network memorises the noise.
     batch: int = 16
     side: int = 48
@@ -62,7 +66,7 @@ def denoised(
     From y + a z the network predicts y - z / a, whose
     noise is independent, so all it can learn is the specimen (T. Pang et al., CVPR (2021) 2043,
     "Recorrupted-to-recorrupted"). The width of the blur is chosen in the same way, and the best of
-    all `steps` is kept, which may be the plain blur.
+    all `steps` is kept, which may be the plain blur; a warning says if it is not clearly better.
 
     Pixels outside the (H, W) mask `known` are filled in; only those `inside` are learned from. The
     views are those of `frames` recordings, one recording after the other.
@@ -103,7 +107,8 @@ def denoised(
         found = [(blurred(noisy, recorded, width) - truth)[:, counted] for noisy, truth in tests]
         return float(np.mean(np.square(found)))
 
-    width = min(SETTINGS.blurs, key=error)
+    coarse_width = min(SETTINGS.blurs, key=error)
+    width = min(coarse_width * np.array(SETTINGS.blur_refinements), key=error)
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(0)
         network = ResidualUNet(SETTINGS.widths, 2 * together + 1, together)
@@ -132,12 +137,13 @@ def denoised(
     tested = tiles.repeat(SETTINGS.tile, 0).repeat(SETTINGS.tile, 1)[: shape[0], : shape[1]]
     learned, tested = counted & ~tested, counted & tested
 
-    def validation_loss() -> float:
-        """Mean squared error on the held-out tiles."""
+    def validation_errors() -> NDArray:
+        """Mean squared error of each pixel in the held-out tiles."""
         found = [(corrected(noisy) - truth)[:, tested] for noisy, truth in tests]
-        return float(np.mean(np.square(found)))
+        return np.asarray(np.mean(np.square(found), axis=(0, 1)))
 
-    best, state = validation_loss(), deepcopy(network.state_dict())
+    best = of_blur = validation_errors()
+    state = deepcopy(network.state_dict())
     optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate, foreach=True)
     rates = torch.optim.lr_scheduler.OneCycleLR(optimiser, SETTINGS.rate, total_steps=steps)
     batches = _batches(
@@ -152,10 +158,20 @@ def denoised(
         optimiser.step()
         rates.step()
         if (step + 1) % SETTINGS.test_every == 0 or step + 1 == steps:
-            now = validation_loss()
-            if now < best:
+            now = validation_errors()
+            if now.mean() < best.mean():
                 best, state = now, deepcopy(network.state_dict())
 
+    gains = of_blur - best
+    if gains.mean() <= MIN_GAIN_SIGNIFICANCE * gains.std() / np.sqrt(len(gains)):
+        warn_user(
+            f"The network could not be shown to beat a Gaussian blur of {width:.2g} px, so the "
+            "result may be no better than that. It learns more from a larger image, from more "
+            "views, or in more steps.",
+            ImageQualityWarning,
+        )
+    if best is of_blur:
+        return blurred(views, recorded, width)
     network.load_state_dict(state)
     clean = np.zeros(views.shape, np.float32)
     # each pixel once in each corner of the 2 x 2 px that the network predicts at once

@@ -119,3 +119,11 @@ def test_few_counts_are_thinned_so_that_input_and_target_are_independent(gain, o
 def test_clipped_normal_noise_is_not_taken_for_counts():
     clipped = np.random.default_rng(0).normal(5, 3, (1, 100, 100)).clip(0)
     assert image_noise(clipped)(np.random.default_rng(1))[clipped == 0].all()
+
+
+def test_a_result_that_is_no_better_than_a_blur_says_so(noisy):
+    with pytest.warns(UserWarning, match="beat a Gaussian blur"):
+        clean = StereoPair.from_images(*noisy, 6, "tiltless").denoise(steps=1)
+    widths = np.arange(0.6, 3, 0.2)
+    best = min(error(ndi.gaussian_filter(noisy * 1.0, (0, width, width))) for width in widths)
+    assert error(clean.data) < 1.1 * best
