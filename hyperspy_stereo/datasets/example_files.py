@@ -35,7 +35,8 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
         - "scan": ``scan.hspy``, a smaller scan of nickel under 60 mrad, focused above the foil.
         - "series": ``nickel_a.hspy`` to ``nickel_c.hspy``, the scans of :func:`example_series`.
         - "particles": ``segment_1.hspy`` to ``segment_4.hspy``, the images of detector segments
-          at 45, 135, 225 and 315 degrees, of which opposite ones look 3 degrees apart.
+          at 45, 135, 225 and 315 degrees, of which opposite ones look 3 degrees apart. They show
+          a suspension that is 200 nm thick, of particles that attract each other.
         - "atoms": ``platinum.hspy``, the dark-field image of :func:`example_atoms`.
     folder : str or path
         Folder for the files, which is made if it is missing.
@@ -83,12 +84,15 @@ def _simulate_pair() -> list[Signal2D]:
 
 
 def _simulate_segments() -> list[Signal2D]:
-    from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+    from hyperspy_stereo.simulation import particles
 
-    radius_nm, pixel_nm = 2.4, 0.4
-    centres = np.random.default_rng(0).uniform((5, 5, -60), (97, 97, 60), (40, 3))
-    views = particle_views(
-        centres, radius_nm, segment_incidence(3.0), (256, 256), pixel_nm, noise=0.15, seed=0
+    radius_nm, pixel_nm, side_px, thickness_nm, seed = 2.4, 0.4, 512, 200.0, 3100
+    attraction = particles.Interaction(depth=2.5, gap=1.0, width=0.4)
+    radii, size_nm = np.full(275, radius_nm), (side_px * pixel_nm, side_px * pixel_nm)
+    centres = particles.equilibrium(radii, size_nm, thickness_nm, attraction, 60, seed)
+    incidence = particles.segment_incidence(3.0)
+    views = particles.particle_views(
+        centres, radius_nm, incidence, (side_px, side_px), pixel_nm, noise=0.15, seed=seed
     )
     return _as_images(views.images, pixel_nm)
 
