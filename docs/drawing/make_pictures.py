@@ -178,7 +178,7 @@ def particles() -> None:
     """A view with what was found in it, all particles in space, g(r); the assumed stereo angle."""
     law, size, thickness = Interaction(depth=2.5, gap=1.0, width=0.4), (204.8, 204.8), 200.0
     clouds = []
-    for seed in range(3100, 3108):
+    for seed in range(3107, 3099, -1):  # the last is that of write_example("particles")
         points = equilibrium(np.full(275, 2.4), size, thickness, law, 60, seed)
         incidence = segment_incidence(3.0)
         made = particle_views(points, 2.4, incidence, (512, 512), noise=0.15, seed=seed)
@@ -199,8 +199,9 @@ def particles() -> None:
     whole.canvas.draw()
     middle.imshow(np.asarray(whole.canvas.buffer_rgba()))
     middle.set_axis_off()
-    g = RadialDistribution.combine([c.radial_distribution(0.4, 20.0) for c in clouds])
-    plot_radial_distribution([g, g.deconvolved()], ["as found", "deconvolved"], ax=right)
+    g = clouds[-1].radial_distribution(0.4, 24.0)
+    combined = RadialDistribution.combine([c.radial_distribution(0.4, 24.0) for c in clouds])
+    plot_radial_distribution([g, combined], ["this field", "eight fields"], ax=right)
     r = np.linspace(4.8, 20, 300)
     known = law.radial_distribution(r, 4.8, 275 / size[0] ** 2 / thickness)
     right.plot(r, known, color="k", lw=0.8, label="law")
@@ -351,7 +352,10 @@ def reproducibility() -> None:
     )
     doses = 3, 10, 30, 100, 1000
     microscopes = (simulation.Microscope(dose=dose, pixel_size=2.0) for dose in doses)
-    pairs = [simulation.simulate_stereo_pair(foil, each, 6, seed=1)[0] for each in microscopes]
+    pairs = [
+        simulation.simulate_stereo_pair(foil, each, stereo_angle=6, seed=1)[0]
+        for each in microscopes
+    ]
     ranking = hs.stack(pairs).topology_score()
     ranking.labels = [str(dose) for dose in doses]
     figure, (left, right) = plt.subplots(

@@ -128,12 +128,9 @@ def plot_topology_score(score: TopologyScore) -> Figure:
 def plot_network_diagram(topology: NetworkTopology, ax: Axes | None = None) -> Axes:
     """See `NetworkTopology.plot`."""
     ax, diagram = chart_axes(ax, COLUMN_INCH, COLUMN_INCH), topology.diagram
-    for (network, kind), classes in diagram.groupby(["network", "kind"], sort=False):
+    for kind, classes in diagram.groupby("kind", sort=False):
         marker, colour = CLASS_STYLES[kind]
-        (markers,) = ax.plot(classes.top, classes.bottom, marker, color=OKABE_ITO[colour], ms=4)
-        markers.set_label(kind)
-        if network == "reference":
-            markers.set(markerfacecolor="none", markersize=8, label=f"{kind}, reference")
+        ax.plot(classes.top, classes.bottom, marker, color=OKABE_ITO[colour], ms=4, label=kind)
     if len(diagram):
         limits = diagram.top.min(), diagram.bottom.max()
         ax.plot(limits, limits, color="0.6", lw=0.8, zorder=1)
