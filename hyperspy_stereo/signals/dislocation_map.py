@@ -525,7 +525,7 @@ class LazyDislocationMap(LazySignal2D, DislocationMap):
             computed = compute_map(self, show_progressbar)
             self.data = computed.as_lazy().data
             self.metadata.Stereo, self._origin = computed.metadata.Stereo, None
-            show_progressbar = False
+            self._ancestry, show_progressbar = computed._ancestry, False
         super().compute(close_file, show_progressbar, **kwargs)
 
     def save(self, *args: Any, **options: Any) -> None:

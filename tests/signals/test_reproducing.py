@@ -80,6 +80,12 @@ def test_a_lazy_scan_is_read_once(scan, of_scan, step):
     assert sum(reads) <= len(scan.data)
 
 
+def test_a_lazy_map_can_be_scored_once_it_is_computed(scan, of_scan):
+    maps = scan.as_lazy().virtual_stereo().detect_dislocations()
+    maps.compute()
+    assert maps.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
+
+
 def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     stack = hs.stack(pairs[::-1], show_progressbar=False)
     ranking = stack.topology_score()
