@@ -60,7 +60,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", default=list(IMAGES), choices=IMAGES)
     parser.add_argument("--seed", type=int, default=0)
     options = parser.parse_args()
-    gains = []
+    gains, n_silent_losses = [], 0
     for name in options.only:
         make, electrons = IMAGES[name]
         clean = make()
@@ -71,11 +71,13 @@ def main() -> None:
             warnings.simplefilter("always", UserWarning)
             result = measure_decibels(Micrograph(noisy).denoise(show_progressbar=False).data, clean)
         gains.append(result - blur)
+        n_silent_losses += result < blur and not said
         remark = ", warns" if said else ""
         size = f"{max(clean.shape)} px, {electrons:g} electrons"
         print(f"{name} ({size}): blur {blur:.1f} dB, denoised {result:.1f} dB{remark}", flush=True)
     least, median, most = np.quantile(gains, [0, 0.5, 1])
     print(f"gain over the best blur, dB: {least:.1f} to {most:.1f}, median {median:.1f}")
+    print(f"worse than the blur: {np.sum(np.less(gains, 0))}, without a warning {n_silent_losses}")
 
 
 if __name__ == "__main__":

@@ -16,6 +16,8 @@ from hyperspy_stereo.image.sparse_counts import find_sparse_counts
 from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
 
 MIN_GAIN_SIGNIFICANCE = 2.0  # in standard errors, of the network over the blur on held-out tiles
+# Differences of these orders respond alike to white noise, and the first more to anything else.
+WHITENESS_ORDERS, MAX_COLOUR = (2, 8), 1.04
 
 #: Draws noise like that of the images.
 Noise = Callable[[np.random.Generator], NDArray[np.float32]]
@@ -137,12 +139,11 @@ def denoised(
     tested = tiles.repeat(SETTINGS.tile, 0).repeat(SETTINGS.tile, 1)[: shape[0], : shape[1]]
     learned, tested = counted & ~tested, counted & tested
 
-    def validation_errors() -> NDArray:
-        """Mean squared error of each pixel in the held-out tiles."""
-        found = [(corrected(noisy) - truth)[:, tested] for noisy, truth in tests]
-        return np.asarray(np.mean(np.square(found), axis=(0, 1)))
+    def validation_residuals() -> NDArray:
+        """Residuals (images, pixels) in the held-out tiles."""
+        return np.vstack([(corrected(noisy) - truth)[:, tested] for noisy, truth in tests])
 
-    best = of_blur = validation_errors()
+    best = of_blur = validation_residuals()
     state = deepcopy(network.state_dict())
     optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate, foreach=True)
     rates = torch.optim.lr_scheduler.OneCycleLR(optimiser, SETTINGS.rate, total_steps=steps)
@@ -158,20 +159,16 @@ def denoised(
         optimiser.step()
         rates.step()
         if (step + 1) % SETTINGS.test_every == 0 or step + 1 == steps:
-            now = validation_errors()
-            if now.mean() < best.mean():
+            now = validation_residuals()
+            if np.mean(now**2) < np.mean(best**2):
                 best, state = now, deepcopy(network.state_dict())
 
-    gains = of_blur - best
-    if gains.mean() <= MIN_GAIN_SIGNIFICANCE * gains.std() / np.sqrt(len(gains)):
-        warn_user(
-            f"The network could not be shown to beat a Gaussian blur of {width:.2g} px, so the "
-            "result may be no better than that. It learns more from a larger image, from more "
-            "views, or in more steps.",
-            ImageQualityWarning,
-        )
+    _warn_if_no_gain(np.mean(of_blur**2 - best**2, axis=0), width)
+    if known is None:
+        _warn_if_not_white(views, noise(rng), counted)
+    plain = blurred(views, recorded, width)
     if best is of_blur:
-        return blurred(views, recorded, width)
+        return plain
     network.load_state_dict(state)
     clean = np.zeros(views.shape, np.float32)
     # each pixel once in each corner of the 2 x 2 px that the network predicts at once
@@ -180,7 +177,44 @@ def denoised(
         for group in groups:
             clean[group] = clean[group] + corrected(noisy[group], *corner)
     repeats = 4 * np.bincount(np.concatenate(groups), minlength=len(views))[:, None, None]
-    return np.asarray(clean * (spread / repeats) + offset, np.float32)
+    # On a texture without shapes, a part of the network's correction does better than all of it.
+    correction = of_blur - best
+    weight = np.clip(np.sum(of_blur * correction) / np.sum(correction**2), 0, 1)
+    by_network = clean * (spread / repeats) + offset
+    return np.asarray(plain + weight * (by_network - plain), np.float32)
+
+
+def _warn_if_no_gain(gains: NDArray, width: float) -> None:
+    """Warn unless the network has clearly lowered the squared errors of the held-out pixels."""
+    if gains.mean() <= MIN_GAIN_SIGNIFICANCE * gains.std() / np.sqrt(len(gains)):
+        warn_user(
+            f"The network could not be shown to beat a Gaussian blur of {width:.2g} px, so the "
+            "result may be no better than that. It learns more from a larger image, from more "
+            "views, or in more steps.",
+            ImageQualityWarning,
+        )
+
+
+def _warn_if_not_white(views: NDArray, drawn_noise: NDArray, counted: NDArray[np.bool_]) -> None:
+    """Warn if the finest detail of some images is unlike the noise that was estimated from it."""
+    ratios = []
+    for order in WHITENESS_ORDERS:
+        half = order // 2
+        is_inner = ndimage.minimum_filter(counted, order + 1)[half:-half, half:-half]
+        if not is_inner.any():
+            return
+        own, drawn = (
+            np.abs(np.diff(np.diff(images, order, axis=1), order, axis=2)[:, is_inner]).mean()
+            for images in (views[:4].astype(np.float32), drawn_noise[:4])
+        )
+        ratios.append(own / max(drawn, 1e-30))
+    if ratios[0] > (MAX_COLOUR + 3 / np.sqrt(counted.sum())) * ratios[1]:
+        warn_user(
+            "The noise cannot be told from the finest detail: neighbouring pixels share it, or the "
+            "specimen has a texture as fine. The result may be worse than a blur. If the camera or "
+            "an earlier step has blurred the images, bin them first.",
+            ImageQualityWarning,
+        )
 
 
 def _batches(

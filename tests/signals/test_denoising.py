@@ -127,3 +127,11 @@ def test_a_result_that_is_no_better_than_a_blur_says_so(noisy):
     widths = np.arange(0.6, 3, 0.2)
     best = min(error(ndi.gaussian_filter(noisy * 1.0, (0, width, width))) for width in widths)
     assert error(clean.data) < 1.1 * best
+
+
+def test_noise_that_neighbouring_pixels_share_is_doubted(noisy, recwarn):
+    StereoPair.from_images(*noisy, 6, "tiltless").denoise(steps=1)
+    assert not any("finest detail" in str(warning.message) for warning in recwarn)
+    shared = ndi.gaussian_filter(noisy * 1.0, (0, 0.6, 0.6))
+    with pytest.warns(UserWarning, match="finest detail"):
+        StereoPair.from_images(*shared, 6, "tiltless").denoise(steps=1)
