@@ -12,7 +12,7 @@ from scipy import ndimage
 from tqdm import tqdm
 
 from hyperspy_stereo.geometry.affine import apply_affine
-from hyperspy_stereo.image.sparse_counts import find_sparse_counts
+from hyperspy_stereo.image.noise.sparse_counts import find_sparse_counts
 from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
 
 MIN_GAIN_SIGNIFICANCE = 2.0  # in standard errors, of the network over the blur on held-out tiles

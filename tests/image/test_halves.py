@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.image.halves import measure_noise, split_noise
+from hyperspy_stereo.image.noise.halves import measure_noise, split_noise
 
 Y, X = np.mgrid[:200, :240]
 SPECIMEN = (100 + 4 * X) * (1 - 0.3 * np.exp(-(((Y + X / 3) % 40 - 20) ** 2) / 8))

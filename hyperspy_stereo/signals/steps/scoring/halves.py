@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.image.halves import split_noise
+from hyperspy_stereo.image.noise.halves import split_noise
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
