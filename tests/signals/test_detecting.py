@@ -48,6 +48,7 @@ def test_what_decided_the_result_is_written_down(pair, tiny_detector):
         "name": "tiny",
         "version": "0.1",
         "sha256": hashlib.sha256(tiny_detector.read_bytes()).hexdigest(),
+        "file": str(tiny_detector.resolve()),
     }
     ridges = pair.detect_dislocations("ridge", polarity="auto").metadata.Stereo.Detection
     assert (ridges.method, ridges.polarity) == ("ridge", "auto")
