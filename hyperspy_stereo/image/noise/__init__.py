@@ -1,0 +1,1 @@
+"""Independent realisations of the noise of one recorded image."""
