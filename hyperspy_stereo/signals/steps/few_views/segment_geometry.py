@@ -38,6 +38,7 @@ LINE_TOLERANCE_DEG, PARTICLE_TOLERANCE_DEG = 20.0, 10.0
 MAX_ADJUSTMENT_DEG = 45.0  # after a larger correction, the given azimuths tell no side
 MIN_SEGMENTS_FOR_BAND = 8  # with fewer, the likeness of opposite segments tells the band better
 MAX_DEAD_FRACTION = 0.25  # of the segments
+MAX_BLANK_CORRELATION, MIN_CLEAR_CORRELATION = 0.03, 0.2  # of neighbouring rows of an image
 MIN_LEAD = 2.0  # in significant differences, to overrule a rotation or to tell the focus's side
 SIDE_UNKNOWN = Doubt.FOCUS_SIDE_UNKNOWN.flag(
     "The depth may be mirrored: the images fit this rotation of the detector and the opposite one "
@@ -112,6 +113,10 @@ def check_for_particles(views: ViewStack) -> ViewStack:
     images = _middle_of(views, MAX_PARTICLE_SIDE_PX, 1) if _can_be_checked(views) else None
     if images is None:
         return _refuse_open(views)
+    # Noise fits any direction badly, and would push the other segments out of their places.
+    is_blank = _find_blank(images)
+    if is_blank.mean() <= MAX_DEAD_FRACTION:
+        images[is_blank] = _draw_stand_ins(images[~is_blank], is_blank.sum())
     with one_blas_thread():
         scorer = ParallaxScorer(images, views.incidence)
         arrangement = find_arrangement(views.incidence, scorer, images)
@@ -172,6 +177,14 @@ def _middle_of(views: ViewStack, side: int, binning: int) -> np.ndarray | None:
             "and give those."
         )
     return part
+
+
+def _find_blank(images: np.ndarray) -> np.ndarray:
+    """Return which images show only noise, where most of them clearly show something."""
+    centred = images - images.mean(axis=(1, 2), keepdims=True)
+    covariance = np.mean(centred[:, 1:] * centred[:, :-1], axis=(1, 2))
+    correlation = covariance / centred.var(axis=(1, 2))
+    return (correlation < MAX_BLANK_CORRELATION) & (np.median(correlation) > MIN_CLEAR_CORRELATION)
 
 
 def _draw_stand_ins(images: np.ndarray, count: int) -> np.ndarray:
