@@ -6,7 +6,7 @@ import warnings
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage as ndi
@@ -16,7 +16,7 @@ from scipy.special import expit, logit
 from hyperspy_stereo.columns.counting import neighbours_of
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.lattice import Lattice, find_lattice
-from hyperspy_stereo.columns.neural_input import PIXEL, network_input, sharpened
+from hyperspy_stereo.columns.neural_input import CLEAREST, PIXEL, network_input
 from hyperspy_stereo.image.peaks import find_peaks
 from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
@@ -27,7 +27,7 @@ from hyperspy_stereo.warning_classes import (
 if TYPE_CHECKING:
     from hyperspy_stereo.neural.unet import ResidualUNet
 
-WEIGHTS = "atomic-columns-1"
+WEIGHTS = "atomic-columns-2"
 KIND = "columns"
 
 
@@ -35,7 +35,7 @@ KIND = "columns"
 class FinderSettings:
     """How the network's output is interpreted; lengths in Angstrom."""
 
-    likely: float = 0.65  # least confidence of a column
+    likely: float = 0.75  # least confidence of a column
     possible: float = 0.08  # least output of a peak that is considered
     separation: float = 1.0  # least distance of two columns
     on_site: float = 0.6  # largest distance from a site of the lattice
@@ -44,24 +44,6 @@ class FinderSettings:
 
 
 SETTINGS = FinderSettings()
-BLURS_ANGSTROM = (0.25, 0.35, 0.45, 0.55)  # standard deviations that are tried
-MAX_NOISE_TO_SHARPEN = 0.22  # of the mean, in a pixel of the U-Net
-MIN_GAIN_BY_SHARPENING = 1.08  # in the number of columns
-
-
-class _Reading(NamedTuple):
-    """What the U-Net makes of one version of an image."""
-
-    maps: np.ndarray
-    noise: float
-    places: np.ndarray
-    confidence: np.ndarray
-    lattice: Lattice | None
-
-    @property
-    def support(self) -> float:
-        """Expected number of columns; those without a lattice count for little."""
-        return float(self.confidence.sum()) * (0.3 if self.lattice is None else 1.0)
 
 
 @lru_cache(maxsize=2)
@@ -103,7 +85,7 @@ def find_by_network(
 
     network, info = _network(str(weights), stamp_of(file_of(weights, KIND)))
     height, width = (max(round(n * pixel / PIXEL), 16) for n in image.shape)
-    recorded_noise = pixel / PIXEL / signal_to_noise(image)
+    noise = max(pixel / PIXEL / signal_to_noise(image), 1 / CLEAREST)
     relative = np.asarray(image, np.float32) / np.float32(np.mean(image))
     relative = resized(relative, (height, width))
 
@@ -113,19 +95,11 @@ def find_by_network(
             logits = network(torch.from_numpy(channels)[None])[0]
             return torch.cat([logits[:1].sigmoid(), logits[1:].softmax(dim=0)]).numpy()
 
-    def read(blur: float) -> _Reading:
-        sharp, noise = sharpened(relative, recorded_noise, blur)
-        maps = in_tiles(probabilities, network_input(sharp, noise), multiple=network.multiple)
-        places, evidence, lattice = candidates(maps[0], noise, settings)
-        own = info["calibration"]["lattice" if lattice is not None else "alone"]
-        return _Reading(maps, noise, places, expit(evidence @ np.asarray(own)), lattice)
-
-    # The U-Net knows sharp images only. Where the dose allows, a softer one is sharpened for it.
-    best = read(0.0)
-    if recorded_noise < MAX_NOISE_TO_SHARPEN:
-        other = max(map(read, BLURS_ANGSTROM), key=lambda reading: reading.support)
-        best = other if other.support > MIN_GAIN_BY_SHARPENING * best.support else best
-    found, noise, places, confidence, lattice = best
+    channels = network_input(relative, noise)[: network.inputs]  # older weights take no fringes
+    found = in_tiles(probabilities, channels, multiple=network.multiple)
+    places, evidence, lattice = candidates(found[0], noise, settings)
+    calibration = info["calibration"]["lattice" if lattice is not None else "alone"]
+    confidence = expit(evidence @ np.asarray(calibration))
     places, confidence = places[keep := confidence > settings.likely], confidence[keep]
     clear = (find_peaks(found[0], 4, 0.5, border=4)[:, ::-1] + 0.5) * PIXEL
     # nearer ones may be the light columns of the same particle

@@ -48,6 +48,7 @@ def random_crystallite(
     carbon: float | None = None,
     whole: bool = False,
     steep: bool = False,
+    slab: bool = False,
 ) -> Crystallite:
     """A particle with facets, steps and vacancies, or a part of one that fills the field.
 
@@ -70,6 +71,8 @@ def random_crystallite(
         Whether the particle lies in the middle, with vacuum around it.
     steep : bool, default False
         Whether the facets around it are parallel to the beam; else some edges are one atom thin.
+    slab : bool, default False
+        Whether the crystal has no facets, and fills the field.
 
     Examples
     --------
@@ -97,7 +100,7 @@ def random_crystallite(
     azimuths = rng.uniform(0, 2 * np.pi, rng.integers(3, 8))
     if whole:
         azimuths, centre = azimuths[0] + np.arange(7) * 2 * np.pi / 7, np.full(2, field / 2)
-    for azimuth in azimuths:
+    for azimuth in () if slab else azimuths:
         slope = 0.0 if steep else rng.normal(0, 0.4)
         distance = rng.uniform(*((0.25, 0.4) if whole else (0.2, 0.9))) * field
         outwards = atoms[:, :2] @ [np.cos(azimuth), np.sin(azimuth)]

@@ -225,14 +225,14 @@ def export_scm(
 def export_columns(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Export a run of the column finder, say as "atomic-columns-1"; see `export_descriptor`."""
+    """Export a run of the column finder, say as "atomic-columns-2"; see `export_descriptor`."""
     _checked_path(to, name, "columns")
     config = load_config(Path(folder) / "config.json", ColumnsConfig)
     model = build_columns(config)
     state, info = _read_run(folder, config, snapshot, model, name, "columns", model.architecture)
     info["calibration"] = calibrate_columns(model, config.images)
     error = f"{info['calibration']['error']:.3f}"
-    return _write(to, state, info, particles=config.particles, error=error)
+    return _write(to or FOLDER / "particles", state, info, particles=config.particles, error=error)
 
 
 def export_light_field(

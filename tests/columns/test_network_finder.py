@@ -2,12 +2,14 @@
 
 import numpy as np
 import pytest
+from scipy.ndimage import gaussian_filter
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns import find_by_network
 from hyperspy_stereo.columns.found import signal_to_noise
+from hyperspy_stereo.columns.neural_input import filter_fringes
 from hyperspy_stereo.datasets.atoms import _ceria
-from hyperspy_stereo.training.columns.images import ImageSettings, draw
+from hyperspy_stereo.training.columns.images import VALID, ImageSettings, draw
 
 
 def test_training_images_repeat_and_show_their_columns():
@@ -48,3 +50,24 @@ def test_an_empty_image_has_hardly_any():
     empty = np.random.default_rng(1).poisson(4.0, (160, 160)) / 4
     found, lattice = find_by_network(empty, 0.25)
     assert len(found) < 4 and lattice is None
+
+
+def test_a_soft_slab_is_found_where_each_column_is_lost_in_the_noise():
+    images, columns = draw(VALID.start + 501, ImageSettings(foci=1, defocus=(60, 60)), "slab")
+    soft = gaussian_filter(images[0].astype(float), 1.6)
+    found, lattice = find_by_network(np.random.default_rng(0).poisson(soft), 0.25)
+    gap = cKDTree((columns[:, :2] + 0.5) * 0.25).query(found.places)[0]
+    assert lattice is not None
+    assert (gap < 0.8).sum() > 0.6 * len(columns) and (gap < 0.8).mean() > 0.9
+
+
+def test_the_fringes_of_a_lattice_are_kept_and_noise_is_not():
+    lattice = 0.2 * np.cos(np.arange(150) / 2) * np.ones((170, 1))
+    noisy = 1 + lattice + np.random.default_rng(0).normal(size=lattice.shape)
+    assert np.std(filter_fringes(noisy, 1.0) - lattice) < 0.2
+
+
+def test_the_earlier_weights_still_find_a_particle():
+    image, pixel, columns = _ceria()
+    noisy = np.random.default_rng(0).poisson(image * 16) / 16
+    assert len(find_by_network(noisy, pixel, "atomic-columns-1")[0]) > 0.9 * len(columns)

@@ -11,13 +11,23 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns.neural_finder import candidates
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.training.columns.images import PIXEL, SIDE, ImageSettings, draw, labels, sample
+from hyperspy_stereo.training.columns.images import (
+    PIXEL,
+    SIDE,
+    ImageSettings,
+    draw,
+    labels,
+    sample,
+    soften,
+)
 from hyperspy_stereo.training.evaluation.scores import reliability_of
 
 #: Particles to calibrate with, which no training or validation sees.
 CALIBRATION = range(1_100_000, 1_200_000)
 #: Angstrom within which a position counts as that of a column.
 NEAR = 0.8
+#: No thin edges: a single atom there cannot be detected with confidence.
+KINDS = ("steep", "slab", "steep")
 
 
 def calibrate(network: ResidualUNet, settings: ImageSettings, particles: int = 240) -> dict:
@@ -28,11 +38,11 @@ def calibrate(network: ResidualUNet, settings: ImageSettings, particles: int = 2
     parts: dict[str, list[tuple[np.ndarray, np.ndarray]]] = {"lattice": [], "alone": []}
     for number in range(particles):
         rng = np.random.default_rng([number, 2])
-        # steep edges: a single atom at a thin edge cannot be detected with confidence
-        images, columns = draw(CALIBRATION.start + number, settings, steep=True)
+        images, columns = draw(CALIBRATION.start + number, settings, KINDS[number % len(KINDS)])
+        image = soften(images[0].astype(np.float32), settings, rng)
         noise = 1 / float(np.exp(rng.uniform(np.log(0.8), np.log(6))))
         painted = labels(columns, (SIDE, SIDE))
-        given, centre, _ = sample(images[0].astype(np.float32), *painted, noise, rng)
+        given, centre, _ = sample(image, *painted, noise, rng)
         with torch.inference_mode():
             found = network(torch.from_numpy(given)[None])[0, 0].sigmoid().numpy()
         is_peak = (centre == ndi.maximum_filter(centre, 5)) & (centre > 0.7)

@@ -1,4 +1,4 @@
-"""Simulated images of nanoparticles to train on, with their columns."""
+"""Simulated images of nanoparticles and slabs to train on, with their columns."""
 
 from __future__ import annotations
 
@@ -14,10 +14,8 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo.columns.multislice import GRID, Optics, exit_wave, image_of
 from hyperspy_stereo.columns.neural_input import MOST, PIXEL, network_input
-from hyperspy_stereo.columns.projection import projected
-from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.simulation.crystallite import random_crystallite
+from hyperspy_stereo.training.columns.specimens import KINDS, draw_specimen
 
 LOGGER = logging.getLogger(__name__)
 TRAIN = range(1_000_000)  #: seeds of particles to train on
@@ -27,8 +25,6 @@ MARGIN = 32  #: px of the wave's grid beyond the image, on each side
 SHARD = 250  #: particles in a file
 #: Pixels that are wrongly calibrated, or lattices under strain: factors of all lengths.
 SCALES = (0.94, 0.97, 1.0, 1.03, 1.06)
-#: What the particles are made of, and how often.
-CRYSTALS = {"CeO2": 0.76, "Pt": 0.12, "Au": 0.12}
 
 
 @dataclass(frozen=True)
@@ -38,7 +34,7 @@ class ImageSettings:
     # Images of each particle, each at a different focus.
     foci: int = 4
     # Angstrom; overfocus.
-    defocus: tuple[float, float] = (15.0, 95.0)
+    defocus: tuple[float, float] = (10.0, 110.0)
     cs: tuple[float, float] = (-1.5e5, -4e4)
     focal_spread: tuple[float, float] = (20.0, 38.0)
     # Standard deviation of the tilt about either axis, degrees.
@@ -46,15 +42,24 @@ class ImageSettings:
     # Share of the contrast that a camera leaves.
     contrast: tuple[float, float] = (0.6, 1.1)
     # Signal-to-noise ratio in vacuum: mean over standard deviation of a pixel of 0.25 Angstrom.
-    signal_to_noise: tuple[float, float] = (0.7, 8.0)
+    signal_to_noise: tuple[float, float] = (0.6, 8.0)
+    # Fraction of the specimens that are tilted three times as much.
+    misaligned: float = 0.25
+    # Fraction of the images that vibration or a camera softens; their blur as a standard
+    # deviation in Angstrom, and the further factor of their contrast.
+    soft: float = 0.5
+    blur: tuple[float, float] = (0.1, 0.55)
+    soft_contrast: tuple[float, float] = (0.6, 1.2)
 
 
-def draw(seed: int, settings: ImageSettings, steep: bool = False) -> tuple[np.ndarray, np.ndarray]:
+def draw(
+    seed: int, settings: ImageSettings, kind: str = "particle"
+) -> tuple[np.ndarray, np.ndarray]:
     """(foci, SIDE, SIDE) images without noise, and (N, 3) columns: x, y in px, atoms."""
     rng = np.random.default_rng([seed, 1])
-    material = projected(crystal(str(rng.choice(list(CRYSTALS), p=list(CRYSTALS.values())))))
     grid, pixel = SIDE * round(PIXEL / GRID) + 2 * MARGIN, GRID * float(rng.choice(SCALES))
-    particle = random_crystallite(material, grid * pixel, [seed, 0], most=MOST, steep=steep)
+    particle = draw_specimen(kind, grid * pixel, seed)
+    tilt = settings.tilt * (3 if rng.random() < settings.misaligned else 1)
     wave = exit_wave(
         particle.atoms,
         particle.elements,
@@ -62,7 +67,7 @@ def draw(seed: int, settings: ImageSettings, steep: bool = False) -> tuple[np.nd
         debye_waller=particle.debye_waller,
         spacing=particle.spacing,
         grid=pixel,
-        tilt=tuple(np.radians(rng.normal(0, settings.tilt, 2))),
+        tilt=tuple(np.radians(rng.normal(0, tilt, 2))),
     )
     images = []
     for _ in range(settings.foci):
@@ -96,8 +101,8 @@ def write(folder: str | Path, count: int, settings: ImageSettings, workers: int 
 
 
 def _write(folder: Path, settings: ImageSettings, first: int) -> None:
-    # thin edges and steep ones in turn
-    drawn = [draw(seed, settings, steep=seed % 2 == 1) for seed in range(first, first + SHARD)]
+    seeds = range(first, first + SHARD)
+    drawn = [draw(seed, settings, KINDS[seed % len(KINDS)]) for seed in seeds]
     painted = [labels(columns, (SIDE, SIDE)) for _, columns in drawn]
     centre, atoms = (np.stack(part) for part in zip(*painted, strict=True))
     images = np.stack([images for images, _ in drawn])
@@ -108,8 +113,11 @@ def _write(folder: Path, settings: ImageSettings, first: int) -> None:
 class Images:
     """The files of a folder, as a function that makes the batch of a step."""
 
-    def __init__(self, folder: str | Path, count: int, batch: int, seed: int, snr: tuple) -> None:
-        self.folder, self.count, self.batch, self.seed, self.snr = folder, count, batch, seed, snr
+    def __init__(
+        self, folder: str | Path, count: int, batch: int, seed: int, settings: ImageSettings
+    ) -> None:
+        self.folder, self.count, self.batch, self.seed = folder, count, batch, seed
+        self.settings = settings
         self._files: list[tuple[np.ndarray, ...]] = []
 
     def __call__(self, step: int) -> dict[str, np.ndarray]:
@@ -124,10 +132,19 @@ class Images:
             images, centre, atoms = self._files[rng.integers(len(self._files))]
             number = rng.integers(len(images))
             image = images[number, rng.integers(images.shape[1])].astype(np.float32)
-            noise = 1 / np.exp(rng.uniform(*np.log(self.snr)))
+            image = soften(image, self.settings, rng)
+            noise = 1 / np.exp(rng.uniform(*np.log(self.settings.signal_to_noise)))
             samples.append(sample(image, centre[number], atoms[number], noise, rng))
         image, centre, atoms = map(np.stack, zip(*samples, strict=True))
         return {"image": image, "centre": centre, "atoms": atoms}
+
+
+def soften(image: np.ndarray, settings: ImageSettings, rng: np.random.Generator) -> np.ndarray:
+    """Return the image as it is or, by chance, blurred and with another contrast."""
+    if rng.random() >= settings.soft:
+        return image
+    sigma_px = rng.uniform(*settings.blur) * rng.uniform(0.85, 1.15, 2) / PIXEL
+    return 1 + rng.uniform(*settings.soft_contrast) * (ndi.gaussian_filter(image, sigma_px) - 1)
 
 
 def sample(

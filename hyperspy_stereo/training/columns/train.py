@@ -15,6 +15,7 @@ from hyperspy_stereo.columns.neural_input import MOST
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.training.columns import images
 from hyperspy_stereo.training.columns.images import ImageSettings
+from hyperspy_stereo.training.columns.specimens import KINDS
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 
@@ -46,7 +47,7 @@ class ColumnsConfig:
 def build(config: ColumnsConfig) -> ResidualUNet:
     """Return the network: one channel for centres, one for each number of atoms."""
     torch.manual_seed(config.engine.seed)
-    return ResidualUNet(widths=config.widths, outputs=1 + MOST)
+    return ResidualUNet(widths=config.widths, inputs=3, outputs=1 + MOST)
 
 
 def run(
@@ -58,10 +59,10 @@ def run(
     """Simulate any missing particles, and train; see `training.engine.train`."""
     config = load_config(config_path, ColumnsConfig)
     check_folder(config, out, resume)
-    folder = Path(data) / "columns"
+    folder = Path(data) / "columns_2"
     images.write(folder, config.particles, config.images)
-    snr = config.images.signal_to_noise
-    batches = images.Images(folder, config.particles, config.batch, config.engine.seed, snr)
+    seed = config.engine.seed
+    batches = images.Images(folder, config.particles, config.batch, seed, config.images)
     model, validation = build(config), Validation(config.images)
     save_config(config, Path(out) / "config.json")
     return train(model, batches, loss, config.engine, out, validate=validation, resume=resume)
@@ -81,14 +82,16 @@ def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
 class Validation:
     """F1 of columns of other particles, at fixed noise."""
 
-    def __init__(self, settings: ImageSettings, particles: int = 24) -> None:
+    def __init__(self, settings: ImageSettings, particles: int = 48) -> None:
         self.samples = []
         for number in range(particles):
-            foci, columns = images.draw(images.VALID.start + number, settings)
+            kind = KINDS[number % len(KINDS)]
+            foci, columns = images.draw(images.VALID.start + number, settings, kind)
             rng = np.random.default_rng(number)
             snr = WATCHED[number % len(WATCHED)]
             painted = images.labels(columns, foci.shape[1:])
-            noisy = images.sample(foci[0].astype(np.float32), *painted, 1 / snr, rng)
+            image = images.soften(foci[0].astype(np.float32), settings, rng)
+            noisy = images.sample(image, *painted, 1 / snr, rng)
             self.samples.append((snr, *noisy))
 
     def __call__(self, network: torch.nn.Module) -> Mapping[str, float]:
