@@ -9,6 +9,10 @@ from hyperspy_stereo.columns.found import signal_to_noise
 
 COLUMN_SIGMA_ANGSTROM = 0.6
 PARTICLE_SIGMA_ANGSTROM = 2.0
+#: Standard deviation over mean of a smoothed lattice, which that of a dark-field image exceeds.
+MIN_DARK_FIELD_CONTRAST = 0.09
+#: Fraction by which the variance of counted electrons may seem to differ from their mean.
+COUNTING_TOLERANCE = 0.25
 
 
 def kind_of_image(image: np.ndarray, pixel: float) -> tuple[str, bool]:
@@ -29,10 +33,18 @@ def kind_of_image(image: np.ndarray, pixel: float) -> tuple[str, bool]:
         rise = mean[amplitude >= high].mean() - mean[amplitude <= low].mean()
         return "HAADF" if rise > high else "HRTEM", not 0.5 * high < rise < 1.5 * high
 
+    # Counted electrons have no offset, so a weak lattice among them lies on the direct beam.
+    ratio = signal_to_noise(image)
+    is_counted = abs(ratio**2 - image.mean()) < COUNTING_TOLERANCE * image.mean()
+    noise_variance = (pixel / COLUMN_SIGMA_ANGSTROM / max(ratio, 1e-3)) ** 2 / (4 * np.pi)
+    contrast_squared = smooth.var() / smooth.mean() ** 2 - noise_variance
+    if is_counted and contrast_squared < MIN_DARK_FIELD_CONTRAST**2:
+        return "HRTEM", False
+
     # Blurred, a column in phase contrast vanishes in the dark ring around it. In dark field it
     # remains a bright spot, and a honeycomb remains dark holes. Noise is skewed a little, too.
     skew = np.mean((smooth - smooth.mean()) ** 3) / smooth.std() ** 3
-    by_noise = 0.3 + 0.3 * pixel / 0.25 / max(signal_to_noise(image), 1e-3)
+    by_noise = 0.3 + 0.3 * pixel / 0.25 / max(ratio, 1e-3)
     fine = ndi.gaussian_filter(image, 0.5 * COLUMN_SIGMA_ANGSTROM / pixel)
     has_dark_holes = np.mean((fine - fine.mean()) ** 3) < 0
     return "HAADF" if skew > by_noise or has_dark_holes else "HRTEM", False

@@ -199,6 +199,14 @@ def test_the_kind_of_image_is_recognised_even_above_a_dark_level(mode, offset):
     assert found.metadata.Stereo.Columns.mode == mode
 
 
+def test_a_weak_lattice_of_counted_electrons_that_fills_the_field_is_phase_contrast():
+    y, x = np.mgrid[:96, :96] * 2 * np.pi / 12.5
+    lattice = sum(np.cos(x * np.cos(angle) + y * np.sin(angle)) for angle in (0, 1.05, 2.1))
+    counts = np.random.default_rng(0).poisson(12 * (1 + 0.1 * lattice))
+    with pytest.warns(UserWarning, match="taken for HRTEM"):
+        bare(counts).detect_columns()
+
+
 @pytest.mark.parametrize("mode", ["HAADF", "HRTEM"])
 def test_two_particles_are_warned_of(mode):
     one = example_atoms(mode, dose=1e4 if mode == "HAADF" else 256)[0].data
