@@ -1,4 +1,4 @@
-"""From a table of columns to their numbers of atoms, in either kind of image.
+"""From a table of columns to their numbers of atoms in dark field, and what all counts share.
 
 Tables have a row for each column of each frame. Positions and `pixel` are in Angstrom.
 """
@@ -6,20 +6,17 @@ Tables have a row for each column of each frame. Positions and `pixel` are in An
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike
-from tqdm import tqdm
 
-from hyperspy_stereo.columns import counting, editing, mixture, wave_fit
-from hyperspy_stereo.columns.found import signal_to_noise
+from hyperspy_stereo.columns import counting, mixture
 from hyperspy_stereo.columns.lattice import find_lattice
-from hyperspy_stereo.columns.multislice import Optics, wavelength
+from hyperspy_stereo.columns.multislice import wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
-from hyperspy_stereo.columns.registration import Placement, mismatch, placed
+from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -31,12 +28,6 @@ Columns = dict[str, np.ndarray]  # to be added to the table
 USUAL, MOST = 12, 40
 #: Largest share of the beam that an annular detector gets.
 LARGEST_SHARE = 0.8
-#: Degrees of tilt above which counts get worse.
-TILTED = 0.5
-#: Most columns that are fitted at once; memory grows with the square of their number.
-LARGEST_FIT = 1200
-#: Fraction of further columns, found by the fit, above which it is repeated with them.
-MAX_OVERLOOKED_FRACTION = 0.05
 
 
 def counts_by_cross_section(
@@ -79,7 +70,7 @@ def counts_by_cross_section(
             CalibrationWarning,
             stacklevel=3,
         )
-    return _counted(chance, crystal)
+    return summarise_counts(chance, crystal)
 
 
 def counts_by_histogram(
@@ -97,7 +88,7 @@ def counts_by_histogram(
                 f"from 1 to {limit}: choose one from plot_histogram()."
             )
         probability = mixture.fit_mixture(measured, components).probability(measured)
-        return thickness | _counted(probability, crystal), int(components)
+        return thickness | summarise_counts(probability, crystal), int(components)
 
     def warn(consequence: str) -> None:
         warnings.warn(
@@ -110,7 +101,8 @@ def counts_by_histogram(
 
     if (resolved := mixture.resolved_mixture(measured)) is not None:
         warn(f"so atoms are counted by the {len(resolved.means)} peaks of its histogram")
-        return thickness | _counted(resolved.probability(measured), crystal), len(resolved.means)
+        counted = summarise_counts(resolved.probability(measured), crystal)
+        return thickness | counted, len(resolved.means)
     first = table[table["frame"] == table["frame"].min()]
     positions, cross_section = first[["x", "y"]].to_numpy(), first["cross_section"].to_numpy()
     guess = mixture.atoms_across(positions, cross_section, crystal.spacing)
@@ -125,7 +117,7 @@ def counts_by_histogram(
     totals = table.assign(atoms=probability.argmax(axis=1)).groupby("frame")["atoms"]
     total_sigma = mixture.ASPECT_SIGMA * totals.transform("sum").to_numpy()
     widened = counting.blurred_by_scale(probability, mixture.ASPECT_SIGMA)
-    return thickness | _counted(widened, crystal) | {"total_sigma": total_sigma}, guess
+    return thickness | summarise_counts(widened, crystal) | {"total_sigma": total_sigma}, guess
 
 
 def _warn_of_other_lattice(table: pd.DataFrame, crystal: ProjectedCrystal) -> None:
@@ -151,95 +143,6 @@ def _from_zero(curve: Sequence[float]) -> np.ndarray:
         stacklevel=4,
     )
     return np.append(0.0, values)
-
-
-def counts_by_wave(
-    table: pd.DataFrame,
-    image_of: Callable[[int], np.ndarray],
-    pixel: float,
-    corner: np.ndarray,
-    crystal: ProjectedCrystal,
-    optics: Optics,
-    show: bool,
-) -> tuple[pd.DataFrame, Columns]:
-    """Fit each phase-contrast frame; return the table with overlooked columns, and their atoms.
-
-    `image_of` returns the image of a frame, and `corner` is x and y of its outer corner.
-    """
-    fits = []
-    for frame, detected in table.groupby("frame"):
-        positions = detected[["x", "y"]].to_numpy() - corner
-        lattice = find_lattice(positions, detected["confidence"].to_numpy())
-        if lattice is None:
-            raise ValueError(
-                f"columns found in frame {frame}: {len(positions)}, and no lattice that most of "
-                "them stand on. Counting needs one, and six columns or more: crop the image to "
-                "one particle, or add more frames."
-            )
-        placement = placed(crystal, lattice)
-        if reason := mismatch(lattice, placement):
-            raise ValueError(reason)
-        if len(positions) > LARGEST_FIT:
-            raise ValueError(
-                f"frame {frame} has {len(positions)} columns, and {LARGEST_FIT} can be fitted at "
-                "once: count parts of it, isig[...]."
-            )
-        image, sites = image_of(int(frame)).astype(float), lattice.nearest(positions)[1]
-        fit_at = partial(_fit_wave, image, pixel, crystal, placement, optics, show)
-        fit = fit_at(sites)
-        # Blur hides columns from the detection, and their atoms would be missing from the total.
-        size = pixel * np.array(image.shape[::-1])
-        overlooked = fit.overlooked[((fit.overlooked > 0) & (fit.overlooked < size)).all(axis=1)]
-        if len(overlooked) > MAX_OVERLOOKED_FRACTION * len(sites):
-            fit = fit_at(np.vstack([sites, overlooked]))
-            table = editing.with_columns(table, overlooked + corner, frame, detected["time"].min())
-        _warn_of_fit(fit, int(frame))
-        fits.append(fit)
-    x, y = (np.vstack([fit.places for fit in fits]) + corner).T
-    total_sigma = np.concatenate([np.full(len(fit.places), fit.total_sigma) for fit in fits])
-    counted = _counted(np.vstack([fit.probability for fit in fits]), crystal)
-    return table, counted | {"x": x, "y": y, "total_sigma": total_sigma}
-
-
-def _fit_wave(
-    image: np.ndarray,
-    pixel: float,
-    crystal: ProjectedCrystal,
-    placement: Placement,
-    optics: Optics,
-    show: bool,
-    sites: np.ndarray,
-) -> wave_fit.CountedColumns:
-    with tqdm(total=100, desc="Atoms counted", delay=2.0, disable=not show) as bar:
-        return wave_fit.count_by_wave(
-            image / image.mean(),
-            pixel,
-            1 / signal_to_noise(image),
-            sites,
-            crystal,
-            placement,
-            optics,
-            progress=lambda share: bar.update(int(100 * share) - bar.n),
-        )
-
-
-def _warn_of_fit(fit: wave_fit.CountedColumns, frame: int) -> None:
-    if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
-        warnings.warn(
-            f"no particle up to {wave_fit.SETTINGS.most} atoms thick explains frame {frame} "
-            "well: do not trust its counts. Give the aberrations of your microscope, "
-            "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
-            ImageQualityWarning,
-            stacklevel=4,
-        )
-    tilt = float(np.degrees(np.hypot(*fit.tilt)))
-    if tilt > TILTED:
-        warnings.warn(
-            f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
-            "are less certain than those of a particle on it.",
-            ImageQualityWarning,
-            stacklevel=4,
-        )
 
 
 def beam_intensity(
@@ -275,14 +178,16 @@ def stack_atoms(counts: np.ndarray, spacing: float) -> tuple[np.ndarray, np.ndar
     return column_index, (layer - middle_layer) * spacing
 
 
-def _counted(chance: np.ndarray, crystal: ProjectedCrystal) -> dict[str, np.ndarray]:
-    """Columns of the table that summarise the probabilities of each number of atoms."""
-    atoms = chance.argmax(axis=1)
+def summarise_counts(
+    chance: np.ndarray, crystal: ProjectedCrystal, atoms: np.ndarray | None = None
+) -> Columns:
+    """Return the columns of the table for some counts, by default the most probable ones."""
+    atoms = chance.argmax(axis=1) if atoms is None else atoms
     lowest, highest = counting.likely_range(chance)
     return {
         "element": np.full(len(atoms), crystal.heavy),
         "atoms": atoms,
-        "probability": chance.max(axis=1, initial=0),
+        "probability": chance[np.arange(len(atoms)), atoms],
         "lowest": lowest,
         "highest": highest,
         **{f"p_{number}": chance[:, number] for number in range(chance.shape[1])},

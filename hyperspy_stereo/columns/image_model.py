@@ -56,7 +56,7 @@ class ImageModel:
         most: int,
     ) -> None:
         self.shape, self.optics, self.most, self.spacing = shape, optics, most, crystal.spacing
-        self.pixel, self.wavelength = pixel, wavelength(optics.beam_energy)
+        self.sites, self.pixel, self.wavelength = sites, pixel, wavelength(optics.beam_energy)
         # Each wave is computed in a box, 8 Angstrom at 300 keV; slower electrons spread further.
         side = 2 * fft.next_fast_len(round(200 * self.wavelength / pixel))
         finer = max(round(pixel / 0.09), 1)

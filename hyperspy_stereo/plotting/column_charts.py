@@ -92,3 +92,22 @@ def plot_counts(
     ax.set(xlabel=f"time ({literal(units)})", ylabel=f"atoms in {where}")
     ax.locator_params("y", integer=True)
     return ax
+
+
+def mark_changes(ax: Axes, times: np.ndarray, changes: np.ndarray) -> None:
+    """Draw a triangle at each time at which columns change, with their number if it is several."""
+    for label, is_kind, marker, colour, height in (
+        ("a column gains atoms", changes > 0, "^", OKABE_ITO["green"], 0.95),
+        ("a column loses atoms", changes < 0, "v", OKABE_ITO["vermilion"], 0.05),
+    ):
+        moments, n_columns = np.unique(times[is_kind], return_counts=True)
+        if not len(moments):
+            continue
+        at_edge = ax.get_xaxis_transform()
+        heights = np.full(len(moments), height)
+        ax.plot(moments, heights, marker, color=colour, transform=at_edge, label=label)
+        for moment, number in zip(moments[n_columns > 1], n_columns[n_columns > 1], strict=True):
+            ax.text(moment, height, f"  {number}", color=colour, transform=at_edge, va="center")
+    if len(changes):
+        ax.margins(y=0.2)
+        ax.legend(loc="lower right", bbox_to_anchor=(1, 1), ncols=2, frameon=False)

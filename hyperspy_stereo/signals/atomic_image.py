@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Iterator
 
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
@@ -15,6 +16,7 @@ from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.image_kind import finite_window, kind_of_image
 from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
+from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.scan.regions import Regions
 from hyperspy_stereo.signals import checks as _checks
@@ -25,6 +27,7 @@ from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
     RecordedWarning,
     WarningLog,
+    warn_user,
 )
 
 #: Kinds of image that `detect_columns` accepts.
@@ -76,7 +79,8 @@ class AtomicImage(SafeSaving, Signal2D):
             ``metadata.Acquisition_instrument.TEM.acquisition_mode``.
         add : int, optional
             Frames of a series that are summed before they are read. By default as few as it
-            takes to see the columns; ``metadata.Stereo.Columns.frames_added`` records it.
+            takes to see the columns; ``metadata.Stereo.Columns.frames_added`` records it. Noisy
+            frames in phase contrast are all kept, as a film whose columns are found in its mean.
         show_progressbar : bool, optional
             By default as in HyperSpy's preferences.
         spacing : float, optional
@@ -86,7 +90,7 @@ class AtomicImage(SafeSaving, Signal2D):
         Returns
         -------
         ColumnMap
-            With the summed frames, and :attr:`~ColumnMap.columns`.
+            With the frames that were read, and :attr:`~ColumnMap.columns`.
 
         Raises
         ------
@@ -120,7 +124,12 @@ class AtomicImage(SafeSaving, Signal2D):
             raise ValueError(
                 "spacing= is for dark-field images: leave it out, or say mode='HAADF'."
             )
-        add = self._frames_to_add(first, pixel, mode, spacing) if add is None else add
+        film_mean, show = None, _checks.wanted(show_progressbar)
+        if add is None:
+            add = self._frames_to_add(first, pixel, mode, spacing)
+            if add > 1 and mode == "HRTEM":
+                film_mean = series._mean_if_still(pixel, add, show)
+                add = add if film_mean is None else 1
         summed = series._summed(add)
         result: ColumnMap = (LazyColumnMap if summed._lazy else ColumnMap)(
             summed.data, axes=list(summed.axes_manager.as_dictionary().values())
@@ -128,20 +137,17 @@ class AtomicImage(SafeSaving, Signal2D):
         result.metadata.add_dictionary(self.metadata.as_dictionary())
         result.metadata.set_item("Signal.signal_type", ColumnMap._signal_type)
         result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
-        frames = range(max(result.axes_manager.navigation_size, 1))
-        found: list[FoundColumns] = []
-        show = _checks.wanted(show_progressbar) and len(frames) > 1
-        for number in tqdm(frames, desc="Frames read", delay=2.0, disable=not show):
-            image = frame_of(result, number)
-            _checks.finite_image(image, f"frame {number}")
-            if mode == "HAADF":
-                found.append(find_by_fit(image, pixel, spacing))
-            else:
-                found.append(find_by_network(image, pixel)[0])
+        if film_mean is not None:
+            found = [find_by_network(film_mean, pixel)[0]] * result.axes_manager.navigation_size
+        elif mode == "HAADF":
+            found = [find_by_fit(image, pixel, spacing) for image in _read_frames(result, show)]
+        else:
+            found = [find_by_network(image, pixel)[0] for image in _read_frames(result, show)]
         result._keep_columns(found, mode)
+        result.metadata.set_item("Stereo.Columns.is_film", film_mean is not None)
         result.metadata.set_item("Stereo.Columns.frames_added", int(add))
         result.metadata.set_item("Stereo.version", __version__)
-        _warn(result, found, mode, pixel)
+        _warn(frame_of(result, 0) if film_mean is None else film_mean, found, mode, pixel)
         return log.recorded_in(result, "detect_columns")
 
     def regions(
@@ -236,6 +242,19 @@ class AtomicImage(SafeSaving, Signal2D):
             shortfall = READABLE_SIGNIFICANCE / _median_significance(image, pixel, spacing)
         return int(np.clip(np.ceil(shortfall**2), 1, size))
 
+    def _mean_if_still(self, pixel: float, add: int, show: bool) -> np.ndarray | None:
+        """Return the mean of the frames, or warn and return None if the lattice moves in them."""
+        mean, is_still = pool_frames(_read_frames(self, show), pixel)
+        if is_still:
+            return mean
+        warn_user(
+            "The lattice drifts, rotates or changes its contrast during this series, so its frames "
+            f"are read in sums of {add}, each by itself. For a count in every frame, call "
+            "align2D() first, or take a still part with inav[...].",
+            ImageQualityWarning,
+        )
+        return None
+
     def _summed(self, add: int) -> Signal2D:
         size = max(self.axes_manager.navigation_size, 1)
         if not isinstance(add, int | np.integer) or not 1 <= add <= size:
@@ -258,6 +277,16 @@ class LazyAtomicImage(LazySignal2D, AtomicImage):
     """Lazy twin of :class:`AtomicImage`."""
 
 
+def _read_frames(series: Signal2D, show: bool) -> Iterator[np.ndarray]:
+    """Yield the frames one by one, after a check that they are finite."""
+    n_frames = max(series.axes_manager.navigation_size, 1)
+    is_shown = show and n_frames > 1
+    for number in tqdm(range(n_frames), desc="Frames read", delay=2.0, disable=not is_shown):
+        image = frame_of(series, number)
+        _checks.finite_image(image, f"frame {number}")
+        yield image
+
+
 def _median_significance(image: np.ndarray, pixel: float, spacing: float | None) -> float:
     """Return cross-section over error of the median column of a dark-field frame."""
     invisible = 1.0
@@ -269,7 +298,7 @@ def _median_significance(image: np.ndarray, pixel: float, spacing: float | None)
     return max(float(np.median(ratios)), invisible) if len(found) else invisible
 
 
-def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float) -> None:
+def _warn(image: np.ndarray, found: list[FoundColumns], mode: str, pixel: float) -> None:
     """Warn of what makes columns or their counts wrong."""
     if not any(len(each) for each in found):
         warnings.warn(
@@ -293,7 +322,7 @@ def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float)
             stacklevel=3,
         )
     if mode == "HRTEM":
-        ratio = signal_to_noise(frame_of(result, 0)) * 0.25 / pixel
+        ratio = signal_to_noise(image) * 0.25 / pixel
         if ratio < FAINTEST:
             warnings.warn(
                 f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "

@@ -21,6 +21,7 @@ from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials,
 from hyperspy_stereo.columns.found import FoundColumns
 from hyperspy_stereo.columns.lattice import find_lattice, strain
 from hyperspy_stereo.columns.multislice import Optics
+from hyperspy_stereo.columns.phase_contrast import wave_counts
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.columns.scattering import ScanSettings
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
@@ -46,7 +47,7 @@ TABLE = "Stereo.Columns"
 SHOWN = (
     *("frame", "column", "x", "y", "sigma_x", "sigma_y", "confidence"),
     *("cross_section", "cross_section_sigma", "width", "ellipticity"),
-    *("element", "atoms", "probability", "lowest", "highest", "thickness"),
+    *("element", "atoms", "probability", "lowest", "highest", "thickness", "change_probability"),
 )
 #: Columns of the table that come from the detection; a count adds the others.
 DETECTED = (
@@ -129,7 +130,8 @@ class ColumnMap(SafeSaving, Signal2D):
         times the unit of the image), width (standard deviation, unit of the axes), ellipticity
         (major over minor axis). After :meth:`count_atoms`: element, atoms, probability, lowest and
         highest (90 % of the probability lie between them); of images that are not normalised also
-        `thickness`, relative to the median column.
+        `thickness`, relative to the median column; of films `change_probability`, the probability
+        that the column's count changes at some time.
         """
         table = self._table()
         hidden = () if self._is_dark_field() else ("cross_section", "cross_section_sigma")
@@ -198,6 +200,10 @@ class ColumnMap(SafeSaving, Signal2D):
 
     def _is_dark_field(self) -> bool:
         return self.metadata.get_item(f"{TABLE}.mode") == "HAADF"
+
+    def _is_film(self) -> bool:
+        """Whether there are several frames that share their columns and optics."""
+        return bool(self.metadata.get_item(f"{TABLE}.is_film")) and len(self._times()) > 1
 
     def _pixel(self) -> float:
         """Size of a pixel, Angstrom."""
@@ -293,6 +299,7 @@ class ColumnMap(SafeSaving, Signal2D):
         In an annular dark-field image the cross-section of each column is compared with simulated
         ones or, if the image is not normalised, with the histogram of all. A phase-contrast image
         is fitted by the image that the columns would make, with focus, tilt, blur and contrast.
+        A film is fitted once, and a column's count changes between frames where the data demand it.
 
         Parameters
         ----------
@@ -377,7 +384,8 @@ class ColumnMap(SafeSaving, Signal2D):
         else:
             lens, show = replace(lens, beam_energy=energy), _checks.wanted(show_progressbar)
             images = partial(frame_of, self), pixel, self._corner()
-            table, counted = counts.counts_by_wave(table, *images, projection, lens, show)
+            count = wave_counts.count_film if self._is_film() else wave_counts.count_frames
+            table, counted = count(table, *images, projection, lens, show)
         result = self._with_counts(table, counted)
         node = result.metadata.get_item(TABLE)
         node.crystal, node.spacing = material.name, projection.spacing
@@ -714,6 +722,8 @@ class ColumnMap(SafeSaving, Signal2D):
     def plot_counts(self, column: int | None = None, ax: Axes | None = None) -> Axes:
         """Show the number of atoms over time, with the range that holds it with 90 % probability.
 
+        Triangles mark where a column gains or loses atoms.
+
         Parameters
         ----------
         column : int, optional
@@ -726,20 +736,24 @@ class ColumnMap(SafeSaving, Signal2D):
         ValueError
             If the atoms are not counted, or there is no such column.
         """
-        from hyperspy_stereo.plotting.column_charts import plot_counts
+        from hyperspy_stereo.plotting.column_charts import mark_changes, plot_counts
 
-        table = self._counted_table()
+        table = self._counted_table(with_empty=self._is_film())
+        change = table.groupby("column")["atoms"].diff()
+        changes = table.assign(change=change)[change.fillna(0) != 0]
         if column is None:
             rows = table.drop_duplicates("frame")
             atoms = np.array([self.total_atoms(frame) for frame in rows["frame"]])
         else:
-            rows = table[table["column"] == column]
+            rows, changes = table[table["column"] == column], changes[changes["column"] == column]
             atoms = rows[["atoms", "lowest", "highest"]].to_numpy()
         if rows.empty:
             raise ValueError(f"there is no column {column!r}: take one of .columns['column'].")
         units = [a.units for a in self.axes_manager.navigation_axes if isinstance(a.units, str)]
         where = "the particle" if column is None else f"column {column}"
-        return plot_counts(rows["time"], atoms, units[0] if units else "frames", where, ax)
+        ax = plot_counts(rows["time"], atoms, units[0] if units else "frames", where, ax)
+        mark_changes(ax, changes["time"].to_numpy(), changes["change"].to_numpy())
+        return ax
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.5) -> Path:
         """Save a series with its columns as an animated ``.gif`` of `seconds` per frame."""
@@ -748,8 +762,8 @@ class ColumnMap(SafeSaving, Signal2D):
         frames = range(max(self.axes_manager.navigation_size, 1))
         return film([lambda ax, n=n: self.plot(n, ax) for n in frames], path, seconds)
 
-    def _counted_table(self, frame: int | None = None) -> pd.DataFrame:
-        table = self._table(frame)
+    def _counted_table(self, frame: int | None = None, with_empty: bool = False) -> pd.DataFrame:
+        table = self._table(frame, with_empty)
         if "atoms" not in table:
             raise ValueError(
                 "the atoms of these columns are not counted: call count_atoms('Pt') with their "

@@ -2,7 +2,9 @@
 
 import numpy as np
 import pytest
+from scipy.ndimage import gaussian_filter
 
+from hyperspy_stereo import AtomicImage
 from hyperspy_stereo.columns import (
     Optics,
     count_by_wave,
@@ -15,6 +17,7 @@ from hyperspy_stereo.columns.image_model import ImageModel, Imaging
 from hyperspy_stereo.columns.registration import placed
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.datasets.atoms import _ceria
+from hyperspy_stereo.simulation.crystallite import random_crystallite
 
 SITES = np.array([[6.1, 7.9], [9.7, 8.3]])
 
@@ -67,3 +70,17 @@ def test_counts_are_right_within_one_and_as_sure_as_stated():
     assert abs(found.probability.max(axis=1).mean() - (error == 0).mean()) < 0.15
     assert 25 < found.optics.defocus < 75
     assert steps == sorted(steps) and steps[-1] == 1
+
+
+@pytest.mark.slow
+def test_a_tilted_slab_is_not_taken_for_a_thin_one():
+    ceria = projected(crystal("CeO2"))
+    slab = random_crystallite(ceria, 32.0, 1, slab=True, vacancies=0.0, carbon=0.0)
+    about = {"debye_waller": slab.debye_waller, "spacing": slab.spacing}
+    wave = exit_wave(slab.atoms, slab.elements, (256, 256), tilt=(0.0, 0.05), **about)
+    image = gaussian_filter(image_of(wave, Optics(defocus=80)), 3.0)[32:-32:2, 32:-32:2]
+    counts = np.random.default_rng(0).poisson(image * 12)
+    signal = AtomicImage(counts, axes=[{"scale": 0.25, "units": "Å", "size": 96} for _ in "yx"])
+    with pytest.warns(UserWarning, match="thickness is open.*against tilt.*on the zone axis"):
+        table = signal.detect_columns("HRTEM").count_atoms("CeO2").columns
+    assert table["lowest"].median() <= np.median(slab.columns[:, 2]) <= table["highest"].median()
