@@ -22,7 +22,7 @@ from hyperspy_stereo import AtomicImage
 from hyperspy_stereo.columns import Optics, exit_wave, image_of, projected
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.datasets import example_atoms
-from hyperspy_stereo.simulation.crystallite import random_crystallite
+from hyperspy_stereo.simulation.crystallite import Crystallite, random_crystallite
 
 NEAR = 0.08  # nm within which a column is the true one
 FIELD = 40.0  # Angstrom
@@ -68,6 +68,18 @@ def simulated(
         if made.columns[:, 2].sum() > 2 * len(made.columns):
             break
     tilt, optics = tuple(np.radians(rng.normal(0, 0.3, 2))), Optics(defocus=rng.uniform(40, 80))
+    return simulate_image(made, field, tilt, optics, rng), truth_of(made)
+
+
+def simulate_image(
+    made: Crystallite,
+    field: float,
+    tilt: tuple[float, float],
+    optics: Optics,
+    rng: np.random.Generator,
+    occupancy: np.ndarray | None = None,
+) -> np.ndarray:
+    """The mean of four multislice images of vibrating atoms, in pixels of 0.25 Angstrom."""
     swing = np.sqrt([[made.debye_waller[element] / (8 * np.pi**2)] for element in made.elements])
     size, images = round(field / 0.25), []
     for _ in range(4):
@@ -79,16 +91,23 @@ def simulated(
             spacing=made.spacing,
             grid=0.25 / 3,
             tilt=tilt,
+            occupancy=occupancy,
         )
         images.append(image_of(wave, optics, 0.25 / 3).reshape(size, 3, size, 3))
+    return np.mean(images, axis=(0, 2, 4))
+
+
+def truth_of(made: Crystallite) -> pd.DataFrame:
+    """The columns in the coordinates of `recorded`."""
     truth = pd.DataFrame(made.columns, columns=["x", "y", "atoms"])
     truth[["x", "y"]] = truth[["x", "y"]] / 10 - 0.0125
-    return np.mean(images, axis=(0, 2, 4)), truth
+    return truth
 
 
 def recorded(image: np.ndarray, electrons: float, seed: int = 0) -> AtomicImage:
     """With the noise of so many electrons in a pixel of 0.25 Angstrom."""
-    axes = [{"scale": 0.025, "units": "nm", "size": size} for size in image.shape]
+    axes = [{"size": size} for size in image.shape[:-2]]
+    axes += [{"scale": 0.025, "units": "nm", "size": size} for size in image.shape[-2:]]
     return AtomicImage(
         np.random.default_rng(seed).poisson(image * electrons) / electrons, axes=axes
     )
