@@ -139,9 +139,9 @@ class WaveMisfit:
         return soft
 
     def allows(self, imaging: Imaging) -> bool:
-        """Return whether a blur and a tilt lie within what this fit expects."""
-        deviations = Imaging(*np.abs(np.subtract(imaging, self.expected)) / self.doubt)
-        return max(deviations.blur, deviations.tilt_x, deviations.tilt_y) < MAX_DEVIATION_SIGMAS
+        """Return whether a blur and a tilt are no greater than this fit expects."""
+        sigmas = Imaging(*np.subtract(imaging, self.expected) / self.doubt)
+        return max(sigmas.blur, abs(sigmas.tilt_x), abs(sigmas.tilt_y)) < MAX_DEVIATION_SIGMAS
 
     def _half_variance(self, square_angstrom: float) -> float:
         return square_angstrom / self.model.pixel**2 / 2
