@@ -107,7 +107,9 @@ def mark_changes(ax: Axes, times: np.ndarray, changes: np.ndarray) -> None:
         heights = np.full(len(moments), height)
         ax.plot(moments, heights, marker, color=colour, transform=at_edge, label=label)
         for moment, number in zip(moments[n_columns > 1], n_columns[n_columns > 1], strict=True):
-            ax.text(moment, height, f"  {number}", color=colour, transform=at_edge, va="center")
+            inwards = height + np.copysign(0.06, 0.5 - height)
+            text = ax.text(moment, inwards, str(number), color=colour, transform=at_edge)
+            text.set(ha="center", va="center", size="small")
     if len(changes):
         ax.margins(y=0.2)
         ax.legend(loc="lower right", bbox_to_anchor=(1, 1), ncols=2, frameon=False)
