@@ -19,7 +19,7 @@ from PIL import Image
 WIDGET = "application/vnd.jupyter.widget-view+json"
 COPY_OF_A_WIDGET = "stereo-copy"  # the class of the page that stands in for a live view
 WARNING_WITH_SOURCE = re.compile(r"(?:\S+\.py:\d+: )?(\w*Warning: .*\n)(?:  \S.*\n)?")
-PICTURE = re.compile(r'<img [^>]*src="data:image/png;base64,([^"]+)"')
+PICTURE = re.compile(r'<img [^>]*src="data:image/png;base64,([^"]+)"[^>]*>')
 MAX_PNG_BYTES = 24_000
 OVERWRITTEN = re.compile(r"[^\n]*\r(?!\n)")  # earlier states of a progress bar or a clock
 MAX_SIZE_PX = (960, 560)
@@ -76,6 +76,18 @@ def keep_pictures_of_editors(outputs: list[nbformat.NotebookNode]) -> None:
             view.data.setdefault("image/png", picture[1])
 
 
+def split_cards(outputs: list[nbformat.NotebookNode]) -> list[nbformat.NotebookNode]:
+    """Return the outputs with the picture of each summary as an output of its own, before it."""
+    split = []
+    for output in outputs:
+        html = output.get("data", {}).get("text/html", "")
+        if picture := PICTURE.search(html):
+            split.append(nbformat.v4.new_output("display_data", {"image/png": picture[1]}))
+            output.data["text/html"] = PICTURE.sub("", html, count=1)
+        split.append(output)
+    return split
+
+
 def lighten(notebook: nbformat.NotebookNode) -> None:
     """Remove embedded pages, widgets, times and paths of this run, and compress the pictures."""
     notebook.metadata.pop("widgets", None)
@@ -86,6 +98,7 @@ def lighten(notebook: nbformat.NotebookNode) -> None:
         keep_pictures_of_editors(cell.outputs)
         cell.outputs = [output for output in cell.outputs if not is_embedded_page(output)]
         cell.outputs = [output for output in cell.outputs if not is_progress_widget(output)]
+        cell.outputs = split_cards(cell.outputs)
         for output in cell.outputs:
             if output.get("name") == "stderr":
                 output.text = WARNING_WITH_SOURCE.sub(r"\1", output.text)
