@@ -57,6 +57,7 @@ from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_ve
 from hyperspy_stereo.multiview.visibility.reader import READER_FILE, Reader
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.series.reading.images import read_images
+from hyperspy_stereo.series.request import OperatorNotes
 
 RECORDS = tuple(range(8)), (0, 1, 2, 6)
 N_FIELDS = 15  # three of each mode
@@ -98,8 +99,7 @@ def reconstruct_field(path: Path, chosen: tuple[int, ...]) -> tuple[Geometry, Or
     """Return the geometry of some images of a field, their noted orientations, and their mode."""
     signals, given, _ = load_field(path, chosen)
     material = crystal(given.pop("crystal"))
-    unset = dict.fromkeys(("convergence_angle", "collection_angle", "roi"))
-    recorded = read_images(signals, material, **(unset | given))
+    recorded = read_images(signals, material, OperatorNotes(**given))
     noted = orient_images(recorded.notes, material, recorded.beam_energy)
     geometry = reconstruct_geometry(recorded.images, noted.rotations, noted.groups)
     return geometry, noted, given["mode"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Mapping, Sequence
-from itertools import chain
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,16 +14,6 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
-from hyperspy_stereo.joint_fit.placing import NoOverlapError
-from hyperspy_stereo.joint_fit.result.estimates import warn_if_poor
-from hyperspy_stereo.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
-from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.progress import Stages, stages
-from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.series.by_hand.threshold import check_probability
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
 from hyperspy_stereo.series.reading.images import is_image
@@ -32,15 +22,16 @@ from hyperspy_stereo.series.reading.logbook.microscope import reuse_calibration
 from hyperspy_stereo.series.reading.points import find_saved_points
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
-from hyperspy_stereo.series.scans.scan_steps import Step, resumable, run_in_turn, run_side_by_side
-from hyperspy_stereo.series.scans.tracing import Tracer
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import refining
-from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
-from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, set_warnings
+from hyperspy_stereo.series.request import OperatorNotes, Options
+from hyperspy_stereo.series.scans.fitting import (
+    ASK_FOR_NOTES,
+    UnindexedError,
+    check_scans,
+    has_narrow_probe,
+    reconstruct_scans,
+)
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.warning_classes import CalibrationWarning, set_warnings
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -49,41 +40,8 @@ if TYPE_CHECKING:
     from numpy.typing import ArrayLike
 
     from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.scan.indexing.hints import Hints
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
-
-CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"
-# The time of each stage in any one unit: for each scan, and for each 10,000 of its positions.
-STAGE_COSTS = {
-    "Reading the scans": (0.5, 0.3),
-    CALIBRATING_STAGE: (1.9, 0.3),
-    tracing.STAGE: (0.7, 2.3),
-    JOINT_STAGE: (1.0, 7.5),
-}
-MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
-ONLY_FOR_IMAGES = (
-    "g_azimuth",
-    "collection_angle",
-    "roi",
-    "mode",
-    "polarity",
-    "refine",
-    "patterns",
-    "pattern_rotation",
-    "microscope",
-    "points",
-    "lines_without_depth",
-    "keep_look_alikes",
-)
-UNEXPLAINED = (
-    "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
-    "wrong, or too faint: give g, zone_axis and holder_angles."
-)
-ASK_FOR_NOTES = (
-    "Scans whose disc is too narrow, or cannot be indexed, can be fitted as bright-field images: "
-    "give g, zone_axis, g_azimuth and holder_angles for each of them, and holder_axis."
-)
 
 
 def reconstruct_series(
@@ -249,100 +207,43 @@ def reconstruct_series(
     """
     if crystal is None:
         raise TypeError('The crystal is missing: give its name or its .cif file, as crystal="Ni".')
-    if min_probability is not None:
-        check_probability(min_probability)
-    if not isinstance(refine, bool | np.bool_ | None):
-        raise TypeError(f"refine must be True, False or None, got {refine!r}. A region is a roi.")
-    measured = None if foil_thickness is None else GivenThickness.checked(foil_thickness)
-    thickness = None if measured is None else measured.value
-    settings: dict[str, Any] = {
-        "convergence_angle": convergence_angle,
-        "g": read_typed_indices(g, "g"),
-        "zone_axis": read_typed_indices(zone_axis, "zone_axis"),
-        "patterns": patterns,
-        "pattern_rotation": pattern_rotation,
-        "g_azimuth": g_azimuth,
-        "holder_angles": holder_angles,
-        "holder_axis": holder_axis,
-        "collection_angle": collection_angle,
-        "roi": roi,
-        "mode": mode,
-        "polarity": polarity,
-        "points": find_saved_points(scans, notes) if points is None else points,
-    }
+    options = Options(
+        roi=roi,
+        refine=refine,
+        microscope=microscope,
+        lines_without_depth=lines_without_depth,
+        keep_look_alikes=keep_look_alikes,
+        foil_thickness=None if foil_thickness is None else GivenThickness.checked(foil_thickness),
+        min_probability=min_probability,
+        show_progressbar=checks.wanted(show_progressbar),
+        device=device,
+        weights=weights,
+    )
+    typed = OperatorNotes(
+        convergence_angle=convergence_angle,
+        defocus_sign=defocus_sign,
+        g=read_typed_indices(g, "g"),
+        zone_axis=read_typed_indices(zone_axis, "zone_axis"),
+        holder_angles=holder_angles,
+        holder_axis=holder_axis,
+        g_azimuth=g_azimuth,
+        collection_angle=collection_angle,
+        mode=mode,
+        polarity=polarity,
+        patterns=patterns,
+        pattern_rotation=pattern_rotation,
+        points=find_saved_points(scans, notes) if points is None else points,
+    )
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
-    show, remarks = checks.wanted(show_progressbar), Remarks()
-
-    def from_images() -> DislocationNetwork:
-        with remarks.of(), checks.clock("Reading the images", show):
-            if microscope is not None:
-                settings.update(reuse_calibration(microscope, signals[0], settings))
-            return reconstruct_images(
-                signals,
-                material,
-                settings,
-                min_probability,
-                show,
-                device,
-                thickness,
-                refine,
-                lines_without_depth,
-                keep_look_alikes,
-            )
-
-    def from_scans() -> DislocationNetwork:
-        given = [_one_each(settings[name], name, signals) for name in ("g", "zone_axis")]
-        hints = [checked_hints(material, *each) for each in zip(*given, strict=True)]
-        options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
-        threshold = MIN_VECTOR_PROBABILITY if min_probability is None else min_probability
-        with (
-            resumable(signals),
-            restore_on_failure(*signals),
-            one_blas_thread(),
-            stages(list(STAGE_COSTS), "Reconstructed", show, _estimate_durations(signals)) as job,
-        ):
-            known = material, hints, settings["holder_angles"], convergence_angle, defocus_sign
-            members = _calibrated(signals, *known, job, remarks, needs_all=has_notes)
-            network = _join(
-                members, Tracer(defocus_sign, options, job), remarks, threshold, thickness
-            )
-        if network.series is not None:
-            _judge_network(network, remarks)
-            n_typed = sum(hint is not None for hint in chain(*given))
-            network.note(Series=series_record(network) | {"are_indices_typed": n_typed >= 2})
-        arguments = settings | {"refine": refine, "microscope": microscope}
-        arguments["lines_without_depth"] = lines_without_depth or None
-        arguments["keep_look_alikes"] = keep_look_alikes or None
-        if unused := [name for name in ONLY_FOR_IMAGES if arguments[name] is not None]:
-            remarks.add(
-                f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
-            )
-        return network
-
+    remarks = Remarks()
     try:
-        with remarks.of(), checks.clock("Opening the files", show):
-            signals, settings = open_series(scans, notes, settings)
-        of_opening = Remarks()
-        of_opening.extend(remarks)
-        has_notes = settings["g_azimuth"] is not None or settings["patterns"] is not None
-        are_images = any(map(is_image, signals))
-        if not are_images:
-            _check_scans(signals, convergence_angle, defocus_sign)
-        if are_images or (has_notes and _has_narrow_probe(signals, convergence_angle)):
-            network = from_images()
-        else:
-            try:
-                network = from_scans()
-            except UnindexedError as refusal:
-                if not has_notes:
-                    raise ValueError(f"{refusal} {ASK_FOR_NOTES}") from None
-                remarks = of_opening
-                remarks.add(f"The scans are summed to images. {refusal}", CalibrationWarning)
-                network = from_images()
+        with remarks.of(), checks.clock("Opening the files", options.show_progressbar):
+            signals, noted = open_series(scans, notes, typed)
+        network = _reconstruct(signals, material, noted, options, remarks)
         with remarks.of():
             warn_of_assumed_vectors(material)
-            if measured is not None:
-                measured.set_in(network)
+            if options.foil_thickness is not None:
+                options.foil_thickness.set_in(network)
     finally:
         for text, category in remarks.messages:
             if category is not None:
@@ -351,211 +252,32 @@ def reconstruct_series(
     return network
 
 
-class UnindexedError(ValueError):
-    """Too few scans of a series have a disc and a pattern that can be calibrated."""
-
-
-def _estimate_durations(scans: Sequence[Diffraction4DStereo]) -> list[float]:
-    n_positions = sum(scan.axes_manager.navigation_size for scan in scans)
-    return [
-        per_scan * len(scans) + per_area * n_positions / 10_000
-        for per_scan, per_area in STAGE_COSTS.values()
-    ]
-
-
-def _has_narrow_probe(scans: Sequence[Any], convergence_angle: float | None) -> bool:
-    angles = [convergence_angle or s.metadata.get_item(scan_state.CONVERGENCE_ANGLE) for s in scans]
-    return min(angles) < MIN_WIDE_PROBE_MRAD
-
-
-def _check_scans(
-    scans: list[Any], convergence_angle: float | None, defocus_sign: int | None
-) -> None:
-    """Refuse, before any is read, what would fail in each scan alike."""
-    # It imports pyxem, which images do not need, and which compiles for long at its first import.
-    from hyperspy_stereo.signals.scan import Diffraction4DStereo
-
-    if len(scans) < 2:
-        raise ValueError(
-            f"A series has two or more scans, and this one has {len(scans)}. For one scan, call "
-            "s.reconstruct() and s.refine()."
-        )
-    if defocus_sign not in (None, -1, 1):
-        raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
-    for number, scan in enumerate(scans):
-        if not isinstance(scan, Diffraction4DStereo):
-            raise TypeError(
-                f"scans[{number}] is a {type(scan).__name__}: give what hyperspy_stereo.load() "
-                'returns, or call set_signal_type("Diffraction4D-Stereo") on it.'
-            )
-        try:
-            scan_state.check_scan(scan)
-            scan_state.beam_energy(scan)
-            refining.step_nm(scan)
-            has_angle = scan.metadata.has_item(scan_state.CONVERGENCE_ANGLE)
-            if convergence_angle is None and not has_angle:
-                raise ValueError("It lacks the convergence semi-angle: give convergence_angle.")
-        except ValueError as refusal:
-            raise ValueError(f"{_name(number, scan)}: {refusal}") from None
-
-
-def _one_each(hints: Sequence[Any] | None, name: str, scans: Sequence[object]) -> list[Any]:
-    if hints is None:
-        return [None] * len(scans)
-    if len(hints) != len(scans) or any(np.isscalar(hint) for hint in hints):
-        raise ValueError(
-            f"{name}={hints!r} was given for {len(scans)} scans. Give a list with the indices of "
-            f"each, or None for one that you do not know, such as [(1, 1, 1), None, ...]."
-        )
-    return list(hints)
-
-
-def _name(number: int, scan: Diffraction4DStereo) -> str:
-    files = sources_of(scan)
-    return f"scans[{number}]" + (f" ({files[0]})" if files else "")
-
-
-def _calibrated(
-    scans: list[Diffraction4DStereo],
-    material: Crystal,
-    hints: list[Hints],
-    holder_angles: Any,
-    convergence_angle: float | None,
-    defocus_sign: int | None,
-    job: Stages,
-    remarks: Remarks,
-    needs_all: bool,
-) -> list[calibrating.Member]:
-    """Return the scans whose patterns can be indexed, if they are any, or all that it needs."""
-    names = [_name(number, scan) for number, scan in enumerate(scans)]
-    with remarks.of():
-        tilts = common_indexing.read_holder_tilts(scans, names, holder_angles)
-    as_given = [Snapshot(scan) for scan in scans]
-    searched, members, refusals = [], [], []
-
-    def refuse(number: int, refusal: ValueError) -> None:
-        as_given[number].restore()
-        refusals.append((number, names[number], str(refusal)))
-
-    steps = {}
-    for number, (scan, name) in enumerate(zip(scans, names, strict=True)):
-        # One file after the other: a disk gains nothing by reading several.
-        reading = Step(scan, name, calibrating.read_disc, (convergence_angle,))
-        if (refusal := run_in_turn(reading, number, len(scans), job, remarks)) is not None:
-            refuse(number, refusal)
-            continue
-        given = material, hints[number], defocus_sign
-        steps[number] = Step(scan, name, calibrating.calibrate_alone, given)
-    job.begin(CALIBRATING_STAGE)
-    solutions = run_side_by_side(list(steps.values()), job, remarks)
-    for (number, step), solution in zip(steps.items(), solutions, strict=True):
-        if isinstance(solution, ValueError):
-            refuse(number, solution)
-            continue
-        scan = step.scan
-        searched.append(
-            calibrating.Member(number, step.name, scan, hints[number], solution, Snapshot(scan))
-        )
-    with remarks.of():
-        searched = common_indexing.index_together(searched, tilts)
-    for member in searched:
-        try:
-            check_solution(member.solution, member.hints)
-            with remarks.of(member.name):
-                members.append(common_indexing.with_band_of_lattice(member))
-        except ValueError as refusal:
-            refuse(member.number, refusal)
-    if not members or (refusals and needs_all):
-        reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
-        raise UnindexedError(reasons if members else f"None of the scans can be used. {reasons}")
-    remarks.leave_out(
-        [(*each[:2], f"{each[2]} {ASK_FOR_NOTES}") for each in refusals], len(members)
-    )
-    return members
-
-
-def _judge_network(network: DislocationNetwork, remarks: Remarks) -> None:
-    """Warn of a doubtful joint fit; a good one answers the doubts about its single scans."""
-    assert network.series is not None
-    remarks.withdraw(Doubt.LINES_REFUTED)  # those lines are now merged and numbered anew
-    with remarks.of():
-        warn_if_failed(network.series.agreement)
-        is_poor = warn_if_poor(network)
-    if not is_poor:
-        remarks.withdraw(Doubt.POORLY_TRACED)
-        remarks.withdraw(Doubt.NEARLY_FLAT)
-
-
-def _join(
-    members: list[calibrating.Member],
-    tracer: Tracer,
-    remarks: Remarks,
-    min_probability: float,
-    thickness: float | None,
+def _reconstruct(
+    signals: list[Any], crystal: Crystal, notes: OperatorNotes, options: Options, remarks: Remarks
 ) -> DislocationNetwork:
-    """Return the network of the scans that can be registered, or the lines of the only one."""
-    traced, setup = tracer.trace(members, remarks)
-    tracer.job.begin(JOINT_STAGE)
-    placed, network = _fit_explained(members, traced, remarks, min_probability, thickness)
-    for member in members:  # no lines confirm what the series has told a scan that is left out
-        if not any(member.scan is members[index].scan for index in placed):
-            member.alone.restore()
-    if network is not None:
-        return network
-
-    (index,) = placed
-    remarks.add(
-        f"Only {members[index].name} could be used: these are its refined lines, without those "
-        "that its reflection hides.",
-        ImageQualityWarning,
-    )
-    own = setup.cameras[index]
-    has_own_flip = (own.flip, own.flip_source) == (setup.flip, setup.flip_source)
-    only = traced[index]
-    if own.rotation is not None and (not has_own_flip or setup.is_reversed[index]):
-        members[index].alone.restore()
-        only = tracer.trace([members[index]], remarks)[0][0]
-    with remarks.of(only.name):
-        return members[index].scan.refine(only.lines, only.foil, show_progressbar=False)
-
-
-def _fit_explained(
-    members: list[calibrating.Member],
-    traced: dict[int, joining.TracedMember],
-    remarks: Remarks,
-    min_probability: float,
-    thickness: float | None = None,
-) -> tuple[list[int], DislocationNetwork | None]:
-    """Return the indices of the scans that one network explains, and that network if several do."""
-
-    def fit_without(indices: list[int], reason: str) -> tuple[list[int], DislocationNetwork | None]:
-        kept = {index: each for index, each in traced.items() if index not in indices}
-        remarks.leave_out(
-            [(members[n].number, members[n].name, reason) for n in indices], len(kept)
-        )
-        return _fit_explained(members, kept, remarks, min_probability, thickness)
-
+    """Take the recordings as scans if their patterns allow it, and otherwise as images."""
+    if any(map(is_image, signals)):
+        return _reconstruct_as_images(signals, crystal, notes, options, remarks)
+    check_scans(signals, notes.convergence_angle, notes.defocus_sign)
+    if notes.orient_images and has_narrow_probe(signals, notes.convergence_angle):
+        return _reconstruct_as_images(signals, crystal, notes, options, remarks)
+    of_opening = Remarks()
+    of_opening.extend(remarks)
     try:
-        with remarks.of():
-            reflections = joining.place_members(list(traced.values()))
-    except NoOverlapError as refusal:
-        # A scan that needed the others to be indexed is rather faint than of another area.
-        index = list(traced)[refusal.number]
-        if not members[index].solution.is_as_noted:
-            raise
-        return fit_without([index], str(refusal))
-    placed = [list(traced)[reflection.number] for reflection in reflections]
-    if len(placed) == 1:
-        return placed, None
-    used = [traced[index] for index in placed]
-    fit = joining.fit_jointly(used, reflections, thickness)
-    unexplained = [placed[number] for number in joining.find_unexplained(fit)]
-    # Under a reflection that is beyond doubt, the traced lines of a faint scan still help.
-    unexplained = [index for index in unexplained if not members[index].confirms_hinted_g]
-    if unexplained:
-        return fit_without(unexplained, UNEXPLAINED)
+        return reconstruct_scans(signals, crystal, notes, options, remarks)
+    except UnindexedError as refusal:
+        if not notes.orient_images:
+            raise ValueError(f"{refusal} {ASK_FOR_NOTES}") from None
+        remarks.clear()
+        remarks.extend(of_opening)
+        remarks.add(f"The scans are summed to images. {refusal}", CalibrationWarning)
+        return _reconstruct_as_images(signals, crystal, notes, options, remarks)
 
-    with remarks.of():
-        warn_of_one_zone([member.foil for member in used])
-    calibration = used[0].start.cores.cores.calibration
-    return placed, joining.as_network(fit, used, reflections, calibration, min_probability)
+
+def _reconstruct_as_images(
+    signals: list[Any], crystal: Crystal, notes: OperatorNotes, options: Options, remarks: Remarks
+) -> DislocationNetwork:
+    with remarks.of(), checks.clock("Reading the images", options.show_progressbar):
+        if options.microscope is not None:
+            notes = replace(notes, **reuse_calibration(options.microscope, signals[0], notes))
+        return reconstruct_images(signals, crystal, notes, options)

@@ -40,6 +40,11 @@ class Remarks:
         for text in [text for text in self._names if doubt_of(text) == doubt]:
             del self._names[text]
 
+    def clear(self) -> None:
+        """Drop all warnings, as those of an attempt that has failed."""
+        self._names.clear()
+        self._categories.clear()
+
     def extend(self, other: Remarks) -> None:
         """Add the warnings that were held back elsewhere."""
         for text, names in other._names.items():

@@ -11,6 +11,7 @@ from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.sheets.cells import read_index_cell
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
+from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.warning_classes import WarningLog
 
 TABLE = """\
@@ -100,8 +101,8 @@ class Reached(Exception):
 def run(tmp_path, monkeypatch):
     def read_only(signals, name, convergence_angle, _, **given):
         keys = "collection_angle", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
-        notes = [given.get(key) for key in (*keys, "roi", "mode")]
-        raise Reached(read_images(signals, crystal(name), convergence_angle, *notes))
+        notes = OperatorNotes(convergence_angle, **{key: given.get(key) for key in (*keys, "mode")})
+        raise Reached(read_images(signals, crystal(name), notes, given.get("roi")))
 
     monkeypatch.setattr(reconstructing, "reconstruct_series", read_only)
     monkeypatch.chdir(tmp_path)

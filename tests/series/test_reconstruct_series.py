@@ -25,9 +25,9 @@ from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
-from hyperspy_stereo.series.reconstructing import _fit_explained
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
+from hyperspy_stereo.series.scans.fitting import _fit_explained
 from hyperspy_stereo.warning_classes import warnings_of
 from hyperspy_stereo.widgets import edit_file
 

@@ -67,8 +67,8 @@ class Reached(Exception):
 def read(monkeypatch, tmp_path):
     """Call ``reconstruct_series``, and return the images that it would fit."""
 
-    def stop(signals, crystal, settings, *_):
-        raise Reached(read_images(signals, crystal, **settings))
+    def stop(signals, crystal, notes, options):
+        raise Reached(read_images(signals, crystal, notes, options.roi))
 
     def call(*images, **arguments):
         with pytest.raises(Reached) as reached:

@@ -15,6 +15,7 @@ from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.multiview.preparing import binning_for, find_holes, fine_binning_for
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
 from hyperspy_stereo.series.reading.region import check_memory, check_size
+from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 TEM = "Acquisition_instrument.TEM"
@@ -26,7 +27,6 @@ ARGUMENTS = {
     "g_azimuth": [30, 30],
     "holder_angles": [(-7, 1), (7, 1)],
     "holder_axis": 30,
-    "roi": None,
 }
 
 
@@ -50,8 +50,8 @@ def pair(side=72, **calibration):
     return [as_signal(foil(seed, side), **calibration) for seed in (0, 1)]
 
 
-def read(signals, **changes):
-    return read_images(signals, crystal("Ni"), **ARGUMENTS | changes)
+def read(signals, roi=None, **changes):
+    return read_images(signals, crystal("Ni"), OperatorNotes(**ARGUMENTS | changes), roi)
 
 
 def test_small_images_are_taken_as_they_are():

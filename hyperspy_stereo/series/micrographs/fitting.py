@@ -36,6 +36,7 @@ from hyperspy_stereo.series.micrographs.record import describe_images
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
+from hyperspy_stereo.series.request import OperatorNotes, Options
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -50,28 +51,19 @@ ASK_FOR_PIXEL_SIZE = (
 
 
 def reconstruct_images(
-    signals: Sequence[Any],
-    crystal: Crystal,
-    settings: dict[str, Any],
-    min_probability: float | None,
-    show_progressbar: bool,
-    device: str | None,
-    thickness: float | None = None,
-    refine: bool | None = None,
-    includes_depthless: bool = False,
-    keeps_look_alikes: bool = False,
+    signals: Sequence[Any], crystal: Crystal, notes: OperatorNotes, options: Options
 ) -> DislocationNetwork:
-    """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
+    """Return the network of images, or of scans that are summed to images."""
+    refine, device, thickness = options.refine, options.device, options.thickness_nm
+    show_progressbar = options.show_progressbar
     if refine:
-        _refuse_refining(
-            by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
-        )
-    recorded = read_images(signals, crystal, device=device, **settings)
+        _refuse_refining(by_contrast.name_other_modes(checked_modes(notes.mode, len(signals))))
+    recorded = read_images(signals, crystal, notes, options.roi, device)
     warn_of_contradicting_names(signals, recorded.notes, crystal)
     record = describe_images(recorded, crystal)
-    if min_probability is not None:
-        record["min_probability"] = min_probability
-    if keeps_look_alikes:
+    if options.min_probability is not None:
+        record["min_probability"] = options.min_probability
+    if options.keep_look_alikes:
         record["keeps_look_alikes"] = True
 
     if recorded.is_planar:
@@ -94,7 +86,7 @@ def reconstruct_images(
         directions = finder.find()
         probe = recorded.convergence_angle
         obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
-        if includes_depthless:
+        if options.lines_without_depth:
             obstacle = "lines without depths were asked for"
         if refine:
             _refuse_refining(obstacle)
@@ -106,9 +98,7 @@ def reconstruct_images(
         attempt = place_series(finder, directions, thickness, bar.begin)
         attempt.directions.warn()
         record |= attempt.directions.describe()
-        job = _Job(
-            recorded, attempt, crystal, record, thickness, device, bar.begin, includes_depthless
-        )
+        job = _Job(recorded, attempt, crystal, record, options, bar.begin)
         network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
     assert network.series is not None
@@ -183,10 +173,8 @@ class _Job:
     attempt: Attempt
     crystal: Crystal
     record: dict[str, Any]
-    thickness: float | None
-    device: str | None
+    options: Options
     begin: Callable[[str], None]
-    includes_depthless: bool
 
     @property
     def orientations(self) -> Orientations:
@@ -213,8 +201,8 @@ class _Job:
             self.orientations,
             self.crystal,
             record,
-            self.includes_depthless,
-            self.device,
+            self.options.lines_without_depth,
+            self.options.device,
         )
 
     def refine(self) -> DislocationNetwork:
@@ -229,7 +217,8 @@ class _Job:
                 if registration is None:
                     raise fitting.UnexplainedError("too few images with a known g are placed")
                 self.begin(by_contrast.STAGES[1])
-                fit = fitting.fit_images(registration, detections, self.device, self.thickness)
+                device, thickness = self.options.device, self.options.thickness_nm
+                fit = fitting.fit_images(registration, detections, device, thickness)
                 self._warn_of_unfitted(fit.area)
                 return by_contrast.finish_fit(fit, self.record)
         except RegionError as error:
@@ -274,8 +263,9 @@ class _Job:
             by_lines = Registration(area, area.place(cameras, faces), is_of_field=is_of_field)
         elif as_noted is None:
             return None, {}
-        detections = detect_area(whole, self.device)
-        return register_images(by_lines, as_noted, detections, self.thickness), detections
+        detections = detect_area(whole, self.options.device)
+        registration = register_images(by_lines, as_noted, detections, self.options.thickness_nm)
+        return registration, detections
 
     def _trace_registered(self, registration: Registration) -> Geometry:
         """Return the geometry of the finely binned images under the poses of their texture."""
@@ -286,7 +276,7 @@ class _Job:
             area.orientations.rotations,
             area.orientations.groups,
             self.recorded.region,
-            device=self.device,
+            device=self.options.device,
             cameras=placement.cameras,
             faces=placement.slab,
         )

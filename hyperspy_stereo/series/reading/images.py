@@ -44,6 +44,7 @@ from hyperspy_stereo.series.reading.region import (
 )
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
+from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import CalibrationWarning
@@ -66,19 +67,8 @@ UNUSED_PATTERNS = (
 def read_images(
     signals: Sequence[Signal2D],
     crystal: Crystal,
-    convergence_angle: float | None,
-    collection_angle: float | None,
-    g: Any,
-    zone_axis: Any,
-    g_azimuth: Any,
-    holder_angles: Any,
-    holder_axis: Any,
-    roi: Any,
-    mode: Any = None,
-    patterns: Any = None,
-    pattern_rotation: float | None = None,
-    points: Any = None,
-    polarity: str | None = None,
+    given: OperatorNotes,
+    roi: Any = None,
     device: str | None = None,
 ) -> ImageSet:
     """Check, bin and mask the images or 4D scans of a series, and complete their notes.
@@ -86,7 +76,7 @@ def read_images(
     Typed values win over those of the files. No signal is changed, and no pixel is read before all
     metadata and notes have been accepted.
     """
-    signals = list(signals)
+    signals, g, patterns = list(signals), given.g, given.patterns
     if len(signals) < 2:
         raise ValueError(
             f"A series has two or more images, and this one has {len(signals)}. Six are best: "
@@ -101,14 +91,15 @@ def read_images(
     names = name_images(signals)
     for signal, name in zip(signals, names, strict=True):
         check_kind(signal, name)
-    holder = complete_holder_angles(signals, names, holder_angles)
+    holder = complete_holder_angles(signals, names, given.holder_angles)
     is_planar = _is_planar(names, crystal, holder, g)
+    pattern_rotation = given.pattern_rotation
     if is_planar and patterns is not None:
         warnings.warn(UNUSED_PATTERNS, CalibrationWarning, stacklevel=3)
         patterns = pattern_rotation = None
     has_patterns = patterns is not None
     if not is_planar:
-        refuse_missing(signals, holder, g, g_azimuth, has_patterns)
+        refuse_missing(signals, holder, g, given.g_azimuth, has_patterns)
         if holder.is_doubtful:
             warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
     if has_patterns or g is not None:
@@ -118,19 +109,19 @@ def read_images(
     is_calibrated = any(map(has_pixel_size, signals))
     pixel_sizes = _read_pixel_sizes(signals, names, roi, is_calibrated)
     size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes) if is_calibrated else []
-    typed_modes = modes.checked_modes(mode, len(signals))
-    polarity = AUTOMATIC if polarity is None else check_polarity(polarity)
+    typed_modes = modes.checked_modes(given.mode, len(signals))
+    polarity = AUTOMATIC if given.polarity is None else check_polarity(given.polarity)
     has_energy = any(map(conditions.has_energy, signals))
     energy = conditions.common_energy(signals, names) if has_energy else np.nan
-    convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
-    collection = conditions.checked_collection_angle(collection_angle, convergence)
+    convergence = conditions.common_convergence_angle(signals, names, given.convergence_angle)
+    collection = conditions.checked_collection_angle(given.collection_angle, convergence)
     angles = [pair or (0.0, 0.0) for pair in holder.angles]
     needs_arrows = not (has_patterns or is_planar)
     notes = Notes.checked(
-        names, crystal, g, zone_axis, g_azimuth, angles, holder_axis, needs_arrows
+        names, crystal, g, given.zone_axis, given.g_azimuth, angles, given.holder_axis, needs_arrows
     )
     if has_patterns:
-        _warn_of_unused_arrows(names, g_azimuth)
+        _warn_of_unused_arrows(names, given.g_azimuth)
 
     # Files are read one after the other, and scans have threads of their own.
     detector_radius = collection / convergence if collection and convergence else 1.0
@@ -139,7 +130,7 @@ def read_images(
         batch = range(first, min(first + BATCH_IMAGES, len(signals)))
         images += _read_batch(signals, names, batch, detector_radius, device)
     _refuse_copies(images)
-    marks = read_marks(points, images)
+    marks = read_marks(given.points, images)
     marked_points = [[index, *row] for index in marks for row in np.hstack(marks[index]).tolist()]
     chosen, mode_sources, is_negative = modes.choose_modes(
         signals, images, typed_modes, convergence is not None, polarity, device
@@ -167,9 +158,9 @@ def read_images(
         "marked_points": marked_points or None,
         "beam_energy": energy if has_energy else None,
         "convergence_angle": convergence,
-        "convergence_angle_source": "file" if convergence_angle is None else "given",
+        "convergence_angle_source": "file" if given.convergence_angle is None else "given",
         "collection_angle": collection,
-        "collection_angle_source": "assumed" if collection_angle is None else "given",
+        "collection_angle_source": "assumed" if given.collection_angle is None else "given",
         "holder_angles": notes.holder_angles.tolist(),
         "holder_angles_source": holder.sources,
         "scan_rotation": read_scan_rotation(signals[0]),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import os
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -34,18 +34,17 @@ from hyperspy_stereo.series.reading.sheets.notes_files import (
     is_table,
 )
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
+from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 from hyperspy_stereo.warning_classes import CalibrationWarning, defer_warnings
 
 
-def open_series(
-    sources: Any, notes: Any, given: Mapping[str, Any]
-) -> tuple[list[Any], dict[str, Any]]:
+def open_series(sources: Any, notes: Any, given: OperatorNotes) -> tuple[list[Any], OperatorNotes]:
     """Return the signals of ``reconstruct_series``, and its arguments completed by the notes."""
     sources, rows = _pair_with_rows(sources, notes)
-    modes = checked_modes(given.get("mode"), len(rows))
-    is_for_all = isinstance(given.get("mode"), str)
+    modes = checked_modes(given.mode, len(rows))
+    is_for_all = isinstance(given.mode, str)
     if is_for_all:
         warn_of_unused_option("mode", modes[0], "mode", [row.mode for row in rows])
     rows = [
@@ -53,11 +52,12 @@ def open_series(
         for row, mode in zip(rows, modes, strict=True)
     ]
     signals = [open_row(source, row) for source, row in zip(sources, rows, strict=True)]
-    arguments = dict(given)
-    for name, values in list_arguments(rows).items():
-        if arguments.get(name) is None or name == "mode":
-            arguments[name] = values
-    return signals, arguments
+    from_table = {
+        name: values
+        for name, values in list_arguments(rows).items()
+        if getattr(given, name) is None or name == "mode"
+    }
+    return signals, replace(given, **from_table)
 
 
 def warn_of_unused_option(option: str, value: Any, column: str, cells: Sequence[Any]) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +13,7 @@ from hyperspy_stereo.series.reading.optics import describe_optics, list_changes,
 from hyperspy_stereo.series.reading.pixels import check_kind
 from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
+from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -25,7 +25,7 @@ ASK_FOR_CALIBRATION = (
 )
 
 
-def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -> dict[str, Any]:
+def reuse_calibration(earlier: Any, first: Signal2D, given: OperatorNotes) -> dict[str, Any]:
     """Return the arguments that an earlier result has settled, unless they are `given` anew."""
     network = load(Path(earlier)) if isinstance(earlier, str | os.PathLike) else earlier
     record = series_record(network) if isinstance(network, DislocationNetwork) else {}
@@ -38,14 +38,14 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -
         )
     axis = record["holder_axis"]
     settled = {"holder_axis": (axis, axis + 90 * record["beta_sign"])}
-    if given["patterns"] is not None and "pattern_rotation" in record:
+    if given.patterns is not None and "pattern_rotation" in record:
         settled["pattern_rotation"] = record["pattern_rotation"]
-    reused = {name: value for name, value in settled.items() if given[name] is None}
+    reused = {name: value for name, value in settled.items() if getattr(given, name) is None}
     if not reused:
         return {}
     check_kind(first, "The first image")
-    patterns = given["patterns"] if "pattern_rotation" in reused else None
-    if not _check_optics(record, describe_optics(first, patterns, given["mode"])):
+    patterns = given.patterns if "pattern_rotation" in reused else None
+    if not _check_optics(record, describe_optics(first, patterns, given.mode)):
         return {}
     _check_scan_rotation(record, read_scan_rotation(first), list(reused))
     if "pattern_rotation" in reused and record.get("are_patterns_flipped"):
