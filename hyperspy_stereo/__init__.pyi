@@ -13,7 +13,6 @@ from . import registration as registration
 from . import scan as scan
 from . import signals as signals
 from . import simulation as simulation
-from . import tomography as tomography
 from . import topology as topology
 from . import tracking as tracking
 from . import training as training
@@ -23,6 +22,9 @@ from ._version import __version__ as __version__
 from .lines.network import DislocationNetwork as DislocationNetwork
 from .particles.cloud import ParticleCloud as ParticleCloud
 from .particles.distribution.radial_distribution import RadialDistribution as RadialDistribution
+from .records.warning_classes import AlignmentWarning as AlignmentWarning
+from .records.warning_classes import CalibrationWarning as CalibrationWarning
+from .records.warning_classes import ImageQualityWarning as ImageQualityWarning
 from .series.reading.indexed_patterns import index_patterns as index_patterns
 from .series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.atomic_image import AtomicImage as AtomicImage
@@ -36,7 +38,4 @@ from .signals.particle_map import ParticleMap as ParticleMap
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
 from .signals.stereo_pair import StereoPair as StereoPair
 from .topology.result import TopologyScore as TopologyScore
-from .warning_classes import AlignmentWarning as AlignmentWarning
-from .warning_classes import CalibrationWarning as CalibrationWarning
-from .warning_classes import ImageQualityWarning as ImageQualityWarning
 from .widgets.marking.point_marker import mark_points as mark_points

@@ -25,7 +25,7 @@ from hyperspy_stereo.command.outputs import (
     write_files,
 )
 from hyperspy_stereo.command.series import reconstruct_jobs, series_jobs
-from hyperspy_stereo.progress import running_clock
+from hyperspy_stereo.runtime.progress import running_clock
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 import numpy as np
 
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 MIN_RELATIVE_EIGENVALUE = 1e-12  # to which those of a singular matrix are raised
 # SciPy has no classes of its own for these failures: SuperLU, the checks of `scipy.linalg`,

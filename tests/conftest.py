@@ -10,8 +10,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import geometry as g
-from hyperspy_stereo import progress
 from hyperspy_stereo.lines import DislocationNetwork
+from hyperspy_stereo.runtime import progress
 from tests.result_store import ResultStore, find_run_folder
 
 os.environ.setdefault("MPLBACKEND", "agg")

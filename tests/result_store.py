@@ -19,7 +19,7 @@ from types import ModuleType
 
 import numpy as np
 
-from hyperspy_stereo.warning_classes import WarningLog
+from hyperspy_stereo.records.warning_classes import WarningLog
 
 PACKAGE = "hyperspy_stereo"
 SHIPPED_WEIGHTS = Path(__file__).parents[1] / PACKAGE / "weights"

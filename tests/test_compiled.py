@@ -10,18 +10,18 @@ import numba
 import pytest
 
 import hyperspy_stereo
-from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.progress import COMPILING, running_clock, stages, watched_by
+from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.progress import COMPILING, running_clock, stages, watched_by
 
 INNER = """
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 
 @compiled()
 def step(x):
     return x + {step}
 """
 OUTER = """
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.part.inner import step
 
 @compiled()
@@ -35,7 +35,7 @@ print(twice(0), sum(twice.stats.cache_hits.values()))
 INNER_OF_PARTS = """
 from hyperspy_stereo.below.generated import amount
 from hyperspy_stereo.below.settings import OFFSETS
-from hyperspy_stereo.compiled import compiled_part
+from hyperspy_stereo.runtime.compiled import compiled_part
 
 @compiled_part()
 def step(x):
@@ -64,7 +64,7 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     (package / "part").mkdir(parents=True)
     (package / "__init__.py").touch()  # or the real package on PYTHONPATH would be preferred
-    shutil.copy(Path(hyperspy_stereo.__file__).with_name("compiled.py"), package)
+    shutil.copytree(Path(hyperspy_stereo.__file__).with_name("runtime"), package / "runtime")
 
     def result(step: int, outer: str = OUTER) -> list[int]:
         (package / "part" / "outer.py").write_text(outer)
@@ -83,7 +83,7 @@ def test_every_part_of_a_kernel_is_noticed_in_other_folders_and_nothing_else(tmp
     for folder in ("part", "below"):
         (package / folder).mkdir(parents=True)
     (package / "__init__.py").touch()
-    shutil.copy(Path(hyperspy_stereo.__file__).with_name("compiled.py"), package)
+    shutil.copytree(Path(hyperspy_stereo.__file__).with_name("runtime"), package / "runtime")
     (package / "part" / "outer.py").write_text(OUTER)
     (package / "part" / "inner.py").write_text(INNER_OF_PARTS)
 

@@ -7,16 +7,16 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import CalibrationWarning, load
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.provenance import record_of
-from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.provenance import record_of
+from hyperspy_stereo.records.warning_classes import (
     WarningLog,
     doubts_of,
     set_warnings,
     warnings_of,
     withdraw_warnings,
 )
+from hyperspy_stereo.series.remarks import Remarks
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.CalibrationWarning")
 

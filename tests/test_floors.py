@@ -29,6 +29,12 @@ def test_no_folder_has_more_than_twenty_files():
             assert sum(path.is_file() for path in folder.iterdir()) <= 20, folder
 
 
+def test_the_top_of_the_package_is_a_short_table_of_contents():
+    entries = [path for path in PACKAGE.iterdir() if not path.name.startswith("_")]
+    subjects = [path for path in entries if path.suffix == ".py" or any(path.glob("*.py"))]
+    assert len(subjects) <= 28
+
+
 @pytest.mark.parametrize("name", STUBS)
 def test_every_name_of_a_stub_can_be_imported(name):
     package = importlib.import_module(name)

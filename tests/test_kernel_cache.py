@@ -8,8 +8,8 @@ from pathlib import Path
 import numba
 import pytest
 
-from hyperspy_stereo import kernel_cache
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime import kernel_cache
+from hyperspy_stereo.runtime.compiled import compiled
 
 
 def double(number):
@@ -58,11 +58,12 @@ def test_an_empty_cache_is_filled_by_another_process(folder, monkeypatch):
 @pytest.mark.slow
 def test_the_first_kernels_are_those_that_a_scan_needs():
     from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-    from hyperspy_stereo.light_field.first_kernels import SIGNATURES
+    from hyperspy_stereo.engines.light_field.first_kernels import SIGNATURES
 
     scan = load_demo_scan(seed=132)[0].calibrate_disc().calibrate_kikuchi()
     scan.reconstruct(defocus_sign=1)
     assert [kernel for kernel, signature in SIGNATURES if signature not in kernel.signatures] == []
-    check = "import sys, hyperspy_stereo.light_field.first_kernels; print('orix' in sys.modules)"
+    module = "hyperspy_stereo.engines.light_field.first_kernels"
+    check = f"import sys, {module}; print('orix' in sys.modules)"
     root = Path(kernel_cache.__file__).parents[1]
     assert subprocess.check_output([sys.executable, "-c", check], cwd=root).strip() == b"False"

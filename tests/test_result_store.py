@@ -59,7 +59,7 @@ def test_a_kernel_always_runs_under_a_patch_and_in_its_own_tests(count_runs, mon
 
 def test_the_store_knows_of_a_patch_while_it_lasts(result_store):
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("hyperspy_stereo.progress.DELAY_SECONDS", 0)
+        patch.setattr("hyperspy_stereo.runtime.progress.DELAY_SECONDS", 0)
         assert patch in result_store.patches
     assert patch not in result_store.patches
 

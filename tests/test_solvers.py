@@ -6,13 +6,13 @@ from scipy import linalg, optimize, sparse
 from scipy.sparse.linalg import splu
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.records.warning_classes import RecordedWarning, WarningLog
 from hyperspy_stereo.solvers import (
     invert_symmetric,
     skip_if_solver_fails,
     solve_symmetric,
     whitening_matrix,
 )
-from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog
 
 SINGULAR = np.ones((2, 2))
 NOT_FINITE = np.full((2, 2), np.nan)

@@ -11,8 +11,8 @@ import torch
 from threadpoolctl import ThreadpoolController, threadpool_limits
 
 from hyperspy_stereo.lines import match_views
+from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread, shared_threads
 from hyperspy_stereo.simulation.geometric.scenes import benchmark_scene, erase_pieces
-from hyperspy_stereo.threads import in_threads, one_blas_thread, shared_threads
 
 
 def test_results_come_in_order(use_threads):
@@ -56,8 +56,8 @@ def test_torch_gets_its_threads_back_from_those_that_overlap():
 @pytest.mark.slow
 def test_the_first_use_leaves_the_users_threads_of_torch_alone():
     code = (
-        "import torch; from hyperspy_stereo.threads import in_threads; torch.set_num_threads(1); "
-        "in_threads(abs, [1]); print(torch.get_num_threads())"
+        "import torch; from hyperspy_stereo.runtime.threads import in_threads; "
+        "torch.set_num_threads(1); in_threads(abs, [1]); print(torch.get_num_threads())"
     )
     environment = os.environ | {"NUMBA_NUM_THREADS": "2", "OMP_NUM_THREADS": "2"}
     assert subprocess.check_output([sys.executable, "-c", code], env=environment).strip() == b"1"

@@ -19,8 +19,8 @@ from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import stereo_angle
+from hyperspy_stereo.records.warning_classes import WarningLog, warnings_of
 from hyperspy_stereo.simulation.files import write_mib
-from hyperspy_stereo.warning_classes import WarningLog, warnings_of
 
 pytestmark = pytest.mark.usefixtures("reports_without_figures")
 

@@ -20,7 +20,7 @@ from scipy.spatial import KDTree
 from skimage.transform import resize
 
 from hyperspy_stereo import Micrograph
-from hyperspy_stereo.multiview.polylines import resample
+from hyperspy_stereo.engines.multiview.polylines import resample
 
 TOLERANCE_PX = 3
 STRETCH_PX = 2  # of a box, each of which is found or missed

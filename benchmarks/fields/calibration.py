@@ -33,17 +33,16 @@ from benchmarks.scans.line_scores import MIN_COVERED
 from benchmarks.scans.series_scores import describe_verdicts, is_shared
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.lines.series.open_signs import MIN_SIGNED_PROBABILITY
-from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.junctions.joining import join_lines
-from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
-from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
-from hyperspy_stereo.multiview.visibility.arrangement import reverse_sense
-from hyperspy_stereo.multiview.visibility.candidates import tabulate_indices
-from hyperspy_stereo.multiview.visibility.contrast_law import TERMS, ContrastLaw
-from hyperspy_stereo.multiview.visibility.evidence import (
+from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.junctions.joining import join_lines
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations, orient_images
+from hyperspy_stereo.engines.multiview.polylines import Polylines
+from hyperspy_stereo.engines.multiview.reconstruction import PlacementError, reconstruct_geometry
+from hyperspy_stereo.engines.multiview.visibility.arrangement import reverse_sense
+from hyperspy_stereo.engines.multiview.visibility.candidates import tabulate_indices
+from hyperspy_stereo.engines.multiview.visibility.contrast_law import TERMS, ContrastLaw
+from hyperspy_stereo.engines.multiview.visibility.evidence import (
     CALIBRATION_FILE,
     CUES,
     FEATURES,
@@ -53,9 +52,10 @@ from hyperspy_stereo.multiview.visibility.evidence import (
     MeasuredField,
     weigh_cues,
 )
-from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
-from hyperspy_stereo.multiview.visibility.reader import READER_FILE, Reader
-from hyperspy_stereo.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.reader import READER_FILE, Reader
+from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.lines.series.open_signs import MIN_SIGNED_PROBABILITY
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.request import OperatorNotes
 

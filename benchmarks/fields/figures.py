@@ -25,12 +25,12 @@ import pandas as pd
 from PIL import Image, ImageOps
 
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.engines.multiview.overlay.marks import Marks
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, fits_no_candidate, line_verdicts
-from hyperspy_stereo.multiview.overlay.marks import Marks
-from hyperspy_stereo.multiview.result.posed_images import PosedImages
 
 WORDS = dict.fromkeys(SHOWN, "visible") | dict.fromkeys(EXTINCT, "invisible")
 

@@ -24,12 +24,12 @@ from benchmarks.fields.ground import FOLDER, field_paths, load_field
 from benchmarks.fields.scores import N_SHARING, TruePoints, depth_differences, score_points
 from benchmarks.scans.line_scores import RADIUS_PX
 from benchmarks.scans.series_scores import is_shared
-from hyperspy_stereo.multiview import certainty, reconstruction
-from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.sightings import sight_lines
-from hyperspy_stereo.multiview.tracing.pruning import MIN_PROBABILITY
+from hyperspy_stereo.engines.multiview import certainty, reconstruction
+from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.polylines import Polylines
+from hyperspy_stereo.engines.multiview.sightings import sight_lines
+from hyperspy_stereo.engines.multiview.tracing.pruning import MIN_PROBABILITY
 
 RECORDS = (0, 3), (0, 1, 2), (0, 1, 2, 6), tuple(range(8))
 N_FIELDS = 10  # two of each mode

@@ -21,8 +21,8 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.lines.series.poses import moved_points
-from hyperspy_stereo.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 
 BEAM_ENERGY_KEV = 180

@@ -29,11 +29,11 @@ import hyperspy_stereo
 from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
+from hyperspy_stereo.engines.multiview.patterns.indexing import PatternIndexing, index_pattern_set
+from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet, RecordedPattern
+from hyperspy_stereo.engines.multiview.patterns.search import largest_angles
+from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
 from hyperspy_stereo.image.modes import is_scanned
-from hyperspy_stereo.multiview.patterns.indexing import PatternIndexing, index_pattern_set
-from hyperspy_stereo.multiview.patterns.recorded import PatternSet, RecordedPattern
-from hyperspy_stereo.multiview.patterns.search import largest_angles
-from hyperspy_stereo.multiview.patterns.spots import find_spots
 from hyperspy_stereo.simulation.files import write_dm4
 from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal

@@ -10,12 +10,12 @@ import torch
 from scipy import ndimage
 from torch.nn import functional
 
-from hyperspy_stereo.multiview.cameras import project
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.visibility import reader
-from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
-from hyperspy_stereo.multiview.visibility.evidence import MeasuredField, read_detection
+from hyperspy_stereo.engines.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.polylines import Polylines
+from hyperspy_stereo.engines.multiview.visibility import reader
+from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.engines.multiview.visibility.evidence import MeasuredField, read_detection
 
 ZOOMS = 0.8, 1.25  # of the degraded copies of a field
 MAX_ADDED_NOISE = 1.5  # of the differences between neighbouring pixels

@@ -28,7 +28,7 @@ from benchmarks.fields.ground import load_field, timed_field_path
 from benchmarks.fields.scores import format_row, score_field
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.multiview.validation import predict_folds
+from hyperspy_stereo.engines.multiview.validation import predict_folds
 from hyperspy_stereo.series.micrographs import by_geometry
 
 TABLES = ("line_table", "contrast_table", "slip_table", "junction_table", "dislocation_table")

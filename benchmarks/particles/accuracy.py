@@ -43,13 +43,13 @@ from hyperspy_stereo.particles import (
 )
 from hyperspy_stereo.particles.distribution.radial_distribution import radial_distribution
 from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.particles import (
     Interaction,
     equilibrium,
     particle_views,
     segment_incidence,
 )
-from hyperspy_stereo.threads import in_threads
 
 PIXEL, RADIUS, THICKNESS, ANGLE = 0.4, 2.4, 200.0, 3.0  # nm, nm, nm, degrees
 SHAPE = ParticleShape(RADIUS / PIXEL, blur=0.85)  # the probe's 0.8 px and the pixel

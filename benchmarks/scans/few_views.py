@@ -37,14 +37,14 @@ from benchmarks.scans.calibrate import fitted_to_results
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, StereoPair
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.light_field.calibration import calibration_from_text
 from hyperspy_stereo.neural.weights import file_of, read_info
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import doubts_of
 from hyperspy_stereo.scan.detectors import segment_masks
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.few_views import segment_cores
-from hyperspy_stereo.warning_classes import doubts_of
 
 SEGMENT_WAYS = "2x8", "4x4", "4x4-faulty", "2x4", "1x4", "pair"
 WAYS = "scan", "chain", *SEGMENT_WAYS, "pair-matched"

@@ -13,9 +13,12 @@ from scipy import optimize, special, stats
 
 from benchmarks.scans.series_fit import Examples, add_examples, fit_regressions, regression_of
 from benchmarks.scans.series_scores import true_candidates
-from hyperspy_stereo.joint_fit.images.fitting import ImageFit
-from hyperspy_stereo.joint_fit.result import segments
-from hyperspy_stereo.joint_fit.result.image_calibration import ImageCalibration, image_calibration
+from hyperspy_stereo.engines.joint_fit.images.fitting import ImageFit
+from hyperspy_stereo.engines.joint_fit.result import segments
+from hyperspy_stereo.engines.joint_fit.result.image_calibration import (
+    ImageCalibration,
+    image_calibration,
+)
 from hyperspy_stereo.series.micrographs import by_contrast
 
 

@@ -8,8 +8,8 @@ frozen     For each area of a half of `image_ground`, the figures of `series_sco
            that its first three images share; then their means, how the stated probabilities hold,
            and what prediction and warnings say of good and poor results. A refusal finds nothing.
 mistakes   What becomes of a reversed holder, two exchanged files, and an image of another area.
-calibrate  Fits `joint_fit/result/image_calibration.json` on the development half.
-           second-opinion then prints the weights of `joint_fit/result/second_opinion.py`.
+calibrate  Fits `engines/joint_fit/result/image_calibration.json` on the development half.
+           second-opinion then prints the weights of `engines/joint_fit/result/second_opinion.py`.
 speed      The processor time and the memory of six images of 72 x 72 px, and of ten times the area.
            With --against, also beside three scans of that size in an earlier checkout.
 
@@ -57,10 +57,10 @@ from benchmarks.scans.series_scores import (
 )
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.doubts import Doubt, doubt_of
-from hyperspy_stereo.joint_fit.images import fitting
-from hyperspy_stereo.joint_fit.result.image_calibration import FILE
-from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.engines.joint_fit.images import fitting
+from hyperspy_stereo.engines.joint_fit.result.image_calibration import FILE
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.warning_classes import warnings_of
 
 ALL_IMAGES = (0, 1, 2, 3, 4, 5)
 OF_NOTES = (Doubt.ONE_ZONE, Doubt.NEW_INDICES)  # warnings that do not doubt the lines

@@ -21,7 +21,7 @@ from scipy.spatial import cKDTree
 
 from benchmarks.scans.speed import ANGLE_MRAD, bytes_read, opened, record
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.widgets.inspector.inspector import Inspector
 
 DETECTOR_PX = 64

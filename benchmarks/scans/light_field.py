@@ -45,7 +45,7 @@ from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.records.warning_classes import warnings_of
 
 POOR = 0.5  # of `depth`; such a result must warn
 JUNCTION_COUNTS = ["junctions", "true", "expected"]

@@ -27,8 +27,8 @@ from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import nearest_zone_axis
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MAX_ERROR_DEG = 3.0
 VERDICTS = ("right", "unsure", "refused", "wrong")

@@ -31,12 +31,12 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.lines.summary import DOUBTS_OF_DEPTHS
+from hyperspy_stereo.records.warning_classes import doubts_of
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import read_sectors
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source, check_for_lines
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
-from hyperspy_stereo.warning_classes import doubts_of
 
 WAYS = "2x8", "4x4-faulty", "1x4"
 N_SCANS = {"frozen": 16, "frozen-near-focus": 6, "development": 14, "development-near-focus": 4}

@@ -25,13 +25,13 @@ from benchmarks.scans.series_scores import (
     true_candidates,
 )
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.joint_fit.joint.arms import with_fine_steps
-from hyperspy_stereo.joint_fit.joint.evidence import Evidence
-from hyperspy_stereo.joint_fit.joint.state import JointState
-from hyperspy_stereo.joint_fit.result import probabilities
-from hyperspy_stereo.joint_fit.result.segments import list_parts
-from hyperspy_stereo.joint_fit.topology.touching import find_contacts
-from hyperspy_stereo.light_field.calibration import Calibration
+from hyperspy_stereo.engines.joint_fit.joint.arms import with_fine_steps
+from hyperspy_stereo.engines.joint_fit.joint.evidence import Evidence
+from hyperspy_stereo.engines.joint_fit.joint.state import JointState
+from hyperspy_stereo.engines.joint_fit.result import probabilities
+from hyperspy_stereo.engines.joint_fit.result.segments import list_parts
+from hyperspy_stereo.engines.joint_fit.topology.touching import find_contacts
+from hyperspy_stereo.engines.light_field.calibration import Calibration
 from hyperspy_stereo.series.scans import joining
 
 RIDGE = 0.5  # on the factors of standardised features

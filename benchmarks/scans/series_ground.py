@@ -25,9 +25,9 @@ from benchmarks.scans.proving_ground import (
 )
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
+from hyperspy_stereo.engines.joint_fit.joint.arms import resample
+from hyperspy_stereo.engines.refinement.curves import unit
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.joint_fit.joint.arms import resample
-from hyperspy_stereo.refinement.curves import unit
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil, remount_foil
 

@@ -27,7 +27,7 @@ from benchmarks.scans.series_ground import simulated_series
 from hyperspy_stereo import reconstruct_series
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.multiview.notes.holder import Holder
+from hyperspy_stereo.engines.multiview.notes.holder import Holder
 from hyperspy_stereo.series.scans import joining
 from hyperspy_stereo.series.scans.tracing import Tracer
 from hyperspy_stereo.signals.steps.crystal.orienting import detector_to_scan, lattice_in_scan

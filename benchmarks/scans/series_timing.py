@@ -20,7 +20,7 @@ import numpy as np
 from benchmarks.scans.speed import bytes_read
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import load, reconstruct_series
-from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.runtime.progress import watched_by
 
 WARM_UP_SIDE, DRAG_NM = 48, 5.0
 

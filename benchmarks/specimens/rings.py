@@ -1,4 +1,4 @@
-"""Fit the weights that tell loops from particles, for `multiview/specimen/ring_evidence.py`.
+"""Fit the weights of `engines/multiview/specimen/ring_evidence.py`: loop or particle.
 
     python -m benchmarks specimens rings [--specimens N]
 
@@ -20,13 +20,13 @@ from sklearn.linear_model import LogisticRegression
 from benchmarks.fields.calibration import reconstruct_field
 from benchmarks.scans.series_scores import is_shared
 from benchmarks.specimens.ground import KINDS, plan_specimen, specimen_path
-from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.specimen.habits import Habits
-from hyperspy_stereo.multiview.specimen.ring_evidence import Cues, measure_cues
-from hyperspy_stereo.multiview.specimen.rings import fit_rings
-from hyperspy_stereo.multiview.specimen.survey import read_views
+from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.specimen.habits import Habits
+from hyperspy_stereo.engines.multiview.specimen.ring_evidence import Cues, measure_cues
+from hyperspy_stereo.engines.multiview.specimen.rings import fit_rings
+from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 
 N_SPECIMENS = 40
 FEATURES = {"loops", "precipitates", "damage"}

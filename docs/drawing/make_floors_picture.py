@@ -4,16 +4,16 @@ import tomllib
 from pathlib import Path
 
 DOCS = Path(__file__).parents[1]
-WIDTH, FLOOR_HEIGHT, GAP = 720, 44, 8  # px
+WIDTH, FLOOR_HEIGHT, GAP = 720, 32, 6  # px
 COLOURS = [
-    *("#fde9c8", "#fbdcc4", "#f9d5c9", "#f7cfd0", "#e6e6e6", "#f5d5de", "#f1d9ea"),
+    *("#fde9c8", "#fbdcc4", "#f9d5c9", "#f7cfd0", "#e6e6e6", "#f5d5de"),
     *("#e4d7ee", "#d9dbf2", "#cfe0f3", "#cbe9e4", "#dcefd0"),
 ]
 
 
 def main() -> None:
     project = tomllib.loads((DOCS.parent / "pyproject.toml").read_text(encoding="utf-8"))
-    floors = project["tool"]["importlinter"]["contracts"][0]["layers"][:-3]  # without single files
+    floors = project["tool"]["importlinter"]["contracts"][0]["layers"]
     shapes = []
     for number, (floor, colour) in enumerate(zip(floors, COLOURS, strict=True)):
         rooms, top = floor.split("|"), number * (FLOOR_HEIGHT + GAP)

@@ -10,7 +10,7 @@ import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.patches import Arc, FancyArrowPatch, Polygon, Rectangle
 
-from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
 
 TARGET = Path(__file__).parents[1] / "pictures" / "handedness.png"
 INK = "#222222"

@@ -18,7 +18,7 @@ from hyperspy_stereo.columns.multislice import wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     import pandas as pd

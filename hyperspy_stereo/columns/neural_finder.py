@@ -20,7 +20,7 @@ from hyperspy_stereo.columns.neural_input import CLEAREST, PIXEL, network_input
 from hyperspy_stereo.image.peaks import find_peaks
 from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
 )
 

@@ -14,7 +14,7 @@ from scipy.optimize import least_squares
 
 from hyperspy_stereo.columns.counting import particles_among
 from hyperspy_stereo.columns.lattice import find_lattice
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 NO_SHAPE = "none of these"
 MIN_COLUMNS = 15

@@ -23,9 +23,9 @@ from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.parsing import StrictParser
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
-from hyperspy_stereo.progress import seldom_collecting_garbage
+from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.progress import seldom_collecting_garbage
 from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
-from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 DEMO_HELP = """\

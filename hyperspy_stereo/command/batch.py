@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.cluster import as_finished
 from hyperspy_stereo.command.console import print_line
 from hyperspy_stereo.command.job import Job, reconstruct
 from hyperspy_stereo.command.job_table import SURPLUS, read_job_table
@@ -33,7 +32,8 @@ from hyperspy_stereo.command.receipt import (
 from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.warning_classes import WarningLog
+from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.cluster import as_finished
 
 SUMMARY = "summary.csv"
 SUMMARY_COLUMNS = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TextIO
 
-from hyperspy_stereo.code_pages import SPELLING_OUT, printable
+from hyperspy_stereo.runtime.code_pages import SPELLING_OUT, printable
 
 
 def spell_out_missing_characters() -> None:

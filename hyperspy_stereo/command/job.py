@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.outputs import Result
+from hyperspy_stereo.records.warning_classes import set_warnings, warnings_of
 from hyperspy_stereo.series.reading.sheets.cells import (
     ENERGY_LIMITS_KEV,
     locate,
     read_indices,
     read_number,
 )
-from hyperspy_stereo.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -284,7 +284,7 @@ def _refined(
     scan: Diffraction4DStereo, lines: DislocationNetwork, foil: FoilOrientation | None, job: Job
 ) -> DislocationNetwork:
     """Return the refined lines; if that is refused, those that were traced, with a warning."""
-    from hyperspy_stereo.warning_classes import CalibrationWarning
+    from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
     try:
         if foil is None and job.crystal is not None:

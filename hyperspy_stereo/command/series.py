@@ -11,7 +11,12 @@ from typing import TYPE_CHECKING, Any
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.job import Job, enter_calibration, load_scan
 from hyperspy_stereo.command.noted_series import NotedSeries
-from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, set_warnings, warnings_of
+from hyperspy_stereo.records.warning_classes import (
+    RecordedWarning,
+    WarningLog,
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

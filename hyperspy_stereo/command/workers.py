@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.cluster import active_client
 from hyperspy_stereo.command.console import print_line
+from hyperspy_stereo.runtime.cluster import active_client
 
 LOCAL_CLUSTER = {
     # By default workers return freed memory at once, and lose a third of their time taking it back.

@@ -23,7 +23,7 @@ from hyperspy_stereo.crystal.slip.structure_types import (
 )
 from hyperspy_stereo.crystal.structure import SAME, Crystal, Site, coincide
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations
-from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, RecordedWarning
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup

@@ -13,7 +13,7 @@ from hyperspy_stereo.crystal.extinction import structure_factor
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 Indices = tuple[int, int, int]
 

@@ -19,11 +19,11 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import project
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import column_images
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen
-from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines

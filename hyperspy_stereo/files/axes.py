@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis

@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.recording import whole_rows
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
 _STAMPS = 10_000

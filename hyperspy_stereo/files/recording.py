@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.files.tables import END_KEY, END_MARK
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 DECIMAL_COMMA = re.compile(r"\s*[-+]?\d*,\d+([eE][-+]?\d+)?\s*")
 THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")  # 54,064 may be that, 0,064 cannot

@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry import views
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
 
 CALIBRATION = ("pixel_size", "units", "incidence", "geometry")
 

@@ -13,7 +13,7 @@ from tqdm import tqdm
 
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.noise.sparse_counts import find_sparse_counts
-from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 
 MIN_GAIN_SIGNIFICANCE = 2.0  # in standard errors, of the network over the blur on held-out tiles
 # Differences of these orders respond alike to white noise, and the first more to anything else.

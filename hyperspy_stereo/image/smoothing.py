@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled, compiled_part
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 
 
 def gaussian(image: np.ndarray, sigma: float, truncate: float = 4.0) -> np.ndarray:

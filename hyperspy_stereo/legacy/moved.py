@@ -20,8 +20,8 @@ MOVED = {
     "crystal.lines": "crystallography.lines",
     "crystal.reflections": "series.pairs.result",
     "crystallography.reflections": "series",
-    "crystallography.reflections.matching": "joint_fit.matching",
-    "crystallography.reflections.registration": "joint_fit.registration",
+    "crystallography.reflections.matching": "engines.joint_fit.matching",
+    "crystallography.reflections.registration": "engines.joint_fit.registration",
     "crystallography.reflections.result": "series.pairs.result",
     "detection": "lines",
     "detection.calibration": "lines.detection.detector_weights",
@@ -59,7 +59,7 @@ MOVED = {
     "lines.formats.ovito": "crystallography.formats.ovito",
     "lines.formats.paradis": "crystallography.formats.paradis",
     "lines.joining": "lines.matching.joining",
-    "lines.light_field": "light_field",
+    "lines.light_field": "engines.light_field",
     "lines.light_field.field_map": "lines.record.field_map",
     "lines.line_width": "lines.detection.line_width",
     "lines.linking": "tracking.lines",
@@ -108,6 +108,7 @@ MOVED = {
     "particles.scale": "particles.detection.scale",
     "particles.search": "particles.detection.search",
     "particles.stereo_angle": "particles.distribution.stereo_angle",
+    "plotting.annotated.section": "widgets.inspector.section",
     "plotting.ipyvolume_view": "plotting.renderers.ipyvolume_view",
     "plotting.k3d_view": "plotting.renderers.k3d_view",
     "plotting.matplotlib_view": "plotting.renderers.matplotlib_view",
@@ -133,7 +134,7 @@ MOVED = {
     "results.selection": "lines.selection",
     "results.stereo_angle_effect": "particles.distribution.stereo_angle",
     "results.threading_foil": "lines.threading_foil",
-    "series.planning": "joint_fit.planning",
+    "series.planning": "engines.joint_fit.planning",
     "signals.denoising": "signals.steps.denoising",
     "signals.detecting": "signals.steps.detecting",
     "signals.projecting": "signals.steps.projecting",
@@ -153,6 +154,8 @@ MOVED = {
     "simulation.digital_micrograph": "simulation.files",
     "simulation.imaging.tilt_views": "simulation.imaging.stereo_views",
     "simulation.merlin": "simulation.files",
+    "tomography.ridges": "geometry.volume_ridges",
+    "tomography.volume": "geometry.volume",
     "tracking.series": "tracking.time_series",
     "training.checkpoint": "training.engine",
     "training.matcher.export": "training.export",
@@ -193,6 +196,43 @@ MOVED = {
     "weights.loading.working_precision": "neural.device.working_precision",
 }
 
+# Old place -> new place, of modules and folders that have moved with all that is in them.
+RELOCATED = {
+    "cluster": "runtime.cluster",
+    "code_pages": "runtime.code_pages",
+    "compiled": "runtime.compiled",
+    "doubts": "records.doubts",
+    "joint_fit": "engines.joint_fit",
+    "kernel_cache": "runtime.kernel_cache",
+    "lazy": "runtime.lazy",
+    "light_field": "engines.light_field",
+    "multiview": "engines.multiview",
+    "progress": "runtime.progress",
+    "provenance": "records.provenance",
+    "refinement": "engines.refinement",
+    "summaries": "records.summaries",
+    "threads": "runtime.threads",
+    "tomography": "engines.tomography",
+    "warning_classes": "records.warning_classes",
+}
+
+
+class RelocatedModules(MetaPathFinder, Loader):
+    """Finds modules by their old name, and hands out the very modules of their new place."""
+
+    def find_spec(self, fullname: str, path: Any, target: Any = None) -> ModuleSpec | None:
+        first, dot, rest = fullname.removeprefix(PACKAGE).partition(".")
+        if not fullname.startswith(PACKAGE) or first not in RELOCATED:
+            return None
+        new = PACKAGE + RELOCATED[first] + dot + rest
+        if importlib.util.find_spec(new) is None:
+            return None
+        return ModuleSpec(fullname, self, loader_state=new)
+
+    def exec_module(self, module: ModuleType) -> None:
+        assert module.__spec__ is not None
+        sys.modules[module.__name__] = importlib.import_module(module.__spec__.loader_state)
+
 
 class MovedModules(MetaPathFinder, Loader):
     """Finds modules by their old name; what is asked of them comes from the new ones."""
@@ -219,4 +259,4 @@ class MovedModules(MetaPathFinder, Loader):
 
 
 # First, as empty folders of an older checkout would be found instead.
-sys.meta_path.insert(0, MovedModules())
+sys.meta_path[:0] = [MovedModules(), RelocatedModules()]

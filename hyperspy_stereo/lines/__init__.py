@@ -1,5 +1,5 @@
 """Dislocation lines: detect, trace, match, combine, fit; and the network that comes out."""
 
-from hyperspy_stereo.lazy import attach
+from hyperspy_stereo.runtime.lazy import attach
 
 __getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.fit.refined_network import refine_network
 from hyperspy_stereo.lines.fit.reprojection import Projection, in_space
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.record.point_values import UNKNOWN
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
 )
 

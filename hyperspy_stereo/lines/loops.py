@@ -9,7 +9,6 @@ import numpy as np
 import pandas as pd
 from scipy.spatial.distance import pdist
 
-from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.polyline import loop_diameter
@@ -26,8 +25,9 @@ from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
-from hyperspy_stereo.provenance import is_from_light_field
-from hyperspy_stereo.summaries import format_length, format_with_error
+from hyperspy_stereo.records.provenance import is_from_light_field
+from hyperspy_stereo.records.summaries import format_length, format_with_error
+from hyperspy_stereo.runtime.code_pages import printable
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -11,9 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.doubts import Doubt, doubt_of
 from hyperspy_stereo.files.paths import path_to_read, path_to_write
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
@@ -35,12 +33,14 @@ from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
-from hyperspy_stereo.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.records.warning_classes import (
     WarningLog,
     set_warnings,
     warnings_of,
 )
+from hyperspy_stereo.runtime.code_pages import printable
 
 if TYPE_CHECKING:
     import networkx as nx

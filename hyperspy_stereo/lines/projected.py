@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.matching.tracing import trace_branches
-from hyperspy_stereo.summaries import format_with_error
+from hyperspy_stereo.records.summaries import format_with_error
+from hyperspy_stereo.runtime.code_pages import printable
 
 #: Mean length of lines of random direction over that of their projection (J. E. Bailey and
 #: P. B. Hirsch, Phil. Mag. 5 (1960) 485).

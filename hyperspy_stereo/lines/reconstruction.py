@@ -20,11 +20,11 @@ from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with
 from hyperspy_stereo.lines.matching.match import match_views
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
-from hyperspy_stereo.registration.foreshortening import foreshortening, stretched
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
 )
+from hyperspy_stereo.registration.foreshortening import foreshortening, stretched
 
 MAX_FORESHORTENING_PX = 0.25
 # A line through a thicker foil would leave the range of disparities that is searched in views more

@@ -9,11 +9,11 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
-from hyperspy_stereo.lazy import elsewhere
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, require_depths
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+from hyperspy_stereo.runtime.lazy import elsewhere
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

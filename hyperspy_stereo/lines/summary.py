@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     has_fitted_faces,
@@ -48,15 +47,16 @@ from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geomet
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.provenance import is_from_light_field
-from hyperspy_stereo.summaries import (
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.provenance import is_from_light_field
+from hyperspy_stereo.records.summaries import (
     format_explained,
     format_interval,
     format_length,
     format_with_error,
     html_card,
 )
-from hyperspy_stereo.warning_classes import doubts_of, warnings_of
+from hyperspy_stereo.records.warning_classes import doubts_of, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.tomography.ridges import background_of, ridge_offsets
-from hyperspy_stereo.tomography.volume import Volume
+from hyperspy_stereo.geometry.volume import Volume
+from hyperspy_stereo.geometry.volume_ridges import background_of, ridge_offsets
 
 if TYPE_CHECKING:
     import pandas as pd

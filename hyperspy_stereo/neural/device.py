@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from threading import RLock
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.cluster import worker_number
+from hyperspy_stereo.runtime.cluster import worker_number
 
 if TYPE_CHECKING:
     import torch

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.files.kinds import TRAINING_CONFIG, FileKind
 from hyperspy_stereo.files.writing import check_writable, replacing, write_file
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     import torch

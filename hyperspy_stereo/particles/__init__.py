@@ -1,5 +1,5 @@
 """Nanoparticles: detection, matching and fitting; the resulting cloud and its g(r)."""
 
-from hyperspy_stereo.lazy import attach
+from hyperspy_stereo.runtime.lazy import attach
 
 __getattr__, __dir__, __all__ = attach(__name__, __file__)

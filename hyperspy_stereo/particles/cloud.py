@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
@@ -38,8 +37,9 @@ from hyperspy_stereo.particles.distribution.radial_distribution import (
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.spectra import particle_spectra
 from hyperspy_stereo.particles.summary import cloud_html, cloud_text
-from hyperspy_stereo.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.warning_classes import WarningLog
+from hyperspy_stereo.records.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.code_pages import printable
 
 if TYPE_CHECKING:
     import pandas as pd

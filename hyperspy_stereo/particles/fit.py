@@ -20,7 +20,7 @@ from hyperspy_stereo.particles.kernels import (
     sweep,
 )
 from hyperspy_stereo.particles.profile import ParticleShape, ProfileTable, profile_table
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 
 class Cameras(NamedTuple):

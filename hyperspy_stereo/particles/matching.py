@@ -15,7 +15,7 @@ from scipy.special import xlogy
 
 from hyperspy_stereo.geometry.views import as_incidence, projection_matrices
 from hyperspy_stereo.particles.profile import ParticleShape
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 GATE = 4.5  # standard deviations between a detection and where it is expected, at most
 MAX_NODES = 200  # of the branching; a limit of time would make results depend on the load

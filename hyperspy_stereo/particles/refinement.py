@@ -23,7 +23,7 @@ from hyperspy_stereo.particles.fit import (
 )
 from hyperspy_stereo.particles.matching import GroundViews, assign, hypotheses, scores
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, profile_table, template
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 UNSEEN_OVER_FLOOR = 1.4  # for particles that no single view showed
 UNSEEN_ERROR_MARGIN = 1.25  # on errors that come from misfit

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
-from hyperspy_stereo.warning_classes import AlignmentWarning
+from hyperspy_stereo.records.warning_classes import AlignmentWarning
 
 # Times of one position in the metadata, which add up as the spectra do.
 TIMES = (

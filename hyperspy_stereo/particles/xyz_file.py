@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 UNKNOWN_ELEMENT = "X"
 SYMBOL = re.compile(r"[A-Z][a-z]{0,2}")

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.geometry.volume import Volume
 from hyperspy_stereo.plotting.scene import Mesh, Scene, Tomogram
-from hyperspy_stereo.tomography.volume import Volume
 
 COLOUR, OPACITY = "#D55E00", 0.16
 MAX_VOXELS = 1_500_000

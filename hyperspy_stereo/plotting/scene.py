@@ -15,6 +15,7 @@ from PIL import Image
 from scipy.spatial import ConvexHull
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.geometry.volume import Volume
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.plotting.annotated.labels import place_axis_names, place_numbers
 from hyperspy_stereo.plotting.annotated.palette import (
@@ -24,7 +25,6 @@ from hyperspy_stereo.plotting.annotated.palette import (
     colour_of_vector,
 )
 from hyperspy_stereo.plotting.style import OKABE_ITO
-from hyperspy_stereo.tomography.volume import Volume
 
 
 def to_y_up(points: ArrayLike) -> np.ndarray:

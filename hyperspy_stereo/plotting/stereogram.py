@@ -15,7 +15,7 @@ from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
 from hyperspy_stereo.plotting.style import OKABE_ITO
-from hyperspy_stereo.progress import running_clock
+from hyperspy_stereo.runtime.progress import running_clock
 
 if TYPE_CHECKING:
     from orix.plot import StereographicPlot

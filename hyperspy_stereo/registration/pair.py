@@ -35,8 +35,8 @@ from hyperspy_stereo.registration.similarity import (
     rotation_of,
     warp,
 )
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.rectified import common_rectangle
-from hyperspy_stereo.threads import in_threads
 
 
 @dataclass(frozen=True)

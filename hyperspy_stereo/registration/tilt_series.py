@@ -31,8 +31,8 @@ from hyperspy_stereo.registration.pair import (
     resampled,
 )
 from hyperspy_stereo.registration.similarity import normalise
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.rectified import common_rectangle
-from hyperspy_stereo.threads import in_threads
 
 
 @dataclass(frozen=True)

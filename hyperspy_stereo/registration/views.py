@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
 from hyperspy_stereo.geometry.views import rotate_incidence, stereo_angle
 from hyperspy_stereo.image.burnt_in import without_text
+from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.registration.by_lines import NoAgreementError
 from hyperspy_stereo.registration.by_particles import register_by_particles
 from hyperspy_stereo.registration.by_texture import angle_between_axes
@@ -24,7 +25,6 @@ from hyperspy_stereo.registration.pair import (
     on_working_grid,
 )
 from hyperspy_stereo.registration.tilt_series import align_series, on_one_grid
-from hyperspy_stereo.warning_classes import AlignmentWarning
 
 MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification
 MAX_ROTATION_DEG = 3.0

@@ -12,6 +12,10 @@ from scipy import ndimage
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.medians import median_of_squares
 from hyperspy_stereo.image.sampling import shifted_linearly
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+)
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.scan.cleaning.blocks import block_edges
 from hyperspy_stereo.scan.cleaning.survey import block_sums
 from hyperspy_stereo.scan.dead_pixels import (
@@ -20,10 +24,6 @@ from hyperspy_stereo.scan.dead_pixels import (
 )
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-)
 
 if TYPE_CHECKING:
     from dask.array import Array

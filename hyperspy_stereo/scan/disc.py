@@ -11,8 +11,8 @@ from scipy.special import erfc
 from skimage.measure import label, regionprops
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
-from hyperspy_stereo.threads import one_blas_thread
 
 # Fractions of a pattern's brightness: a disc near a zone axis is brighter than the first nearly
 # everywhere, and than the second in places; a diffuse background is not.

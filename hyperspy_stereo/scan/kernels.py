@@ -13,7 +13,7 @@ from numba import types
 from numba.extending import overload
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 
 
 @dataclass(frozen=True)

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage, optimize
 
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+)
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import white_noise
 from hyperspy_stereo.scan.projection import project
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-)
 
 if TYPE_CHECKING:
     from dask.array import Array

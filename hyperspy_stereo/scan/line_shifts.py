@@ -7,7 +7,7 @@ from scipy import ndimage
 from skimage.measure import label
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 
 MOST_POINTS = 1000  # on lines: more would only sample the same lines again
 STEP = 0.5  # px, of the profiles across a line

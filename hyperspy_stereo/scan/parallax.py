@@ -16,7 +16,7 @@ from scipy import fft, ndimage
 from scipy.interpolate import CubicSpline
 from scipy.special import logsumexp
 
-from hyperspy_stereo.threads import in_threads, thread_count
+from hyperspy_stereo.runtime.threads import in_threads, thread_count
 
 PART_PX = 144  # side of the part of a large scan that is used
 BLUR_PX, BACKGROUND_PX = 0.9, 4.0  # views are band-passed between these

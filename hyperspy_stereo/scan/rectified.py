@@ -6,7 +6,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 # px by which the common area may reach out of a view.
 RIM = 0.05

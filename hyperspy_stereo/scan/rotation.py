@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
@@ -26,7 +27,6 @@ from hyperspy_stereo.scan.line_shifts import (
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.scan.refocusing.disc_parallax import disc_parallax
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from dask.array import Array

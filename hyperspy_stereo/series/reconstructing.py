@@ -14,6 +14,7 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
 from hyperspy_stereo.series.reading.images import is_image
@@ -31,7 +32,6 @@ from hyperspy_stereo.series.scans.fitting import (
     reconstruct_scans,
 )
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.warning_classes import CalibrationWarning, set_warnings
 
 if TYPE_CHECKING:
     import pandas as pd

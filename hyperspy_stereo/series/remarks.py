@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hyperspy_stereo.doubts import Doubt, doubt_of, reword
-from hyperspy_stereo.warning_classes import ImageQualityWarning, defer_warnings
+from hyperspy_stereo.records.doubts import Doubt, doubt_of, reword
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, defer_warnings
 
 
 class Remarks:

@@ -18,17 +18,17 @@ from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.scan.regions import Regions
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
-from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps.regions import texture_regions
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     RecordedWarning,
     WarningLog,
     warn_user,
 )
+from hyperspy_stereo.scan.regions import Regions
+from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
+from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.steps.regions import texture_regions
 
 #: Kinds of image that `detect_columns` accepts.
 MODES = ("auto", "HAADF", "HRTEM")

@@ -10,11 +10,11 @@ from numbers import Real
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
-from hyperspy_stereo.progress import dask_bar, following_dask, running_clock
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
 )
+from hyperspy_stereo.runtime.progress import dask_bar, following_dask, running_clock
 
 
 def real_number(value: object, name: str, unit: str) -> float:

@@ -15,7 +15,11 @@ from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.view_maps import Removed
-from hyperspy_stereo.provenance import record_of, variable_name
+from hyperspy_stereo.records.provenance import record_of, variable_name
+from hyperspy_stereo.records.warning_classes import (
+    ImageQualityWarning,
+    WarningLog,
+)
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
@@ -25,10 +29,6 @@ from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volu
 from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.steps.showing.cards import show_views
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
-from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
-    WarningLog,
-)
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -272,8 +272,8 @@ class DislocationMap(ViewStack):
         show_progressbar: bool | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         """Return the lines, and those of the last three settings that decided about them."""
+        from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
         from hyperspy_stereo.lines.reconstruction import reconstruct_lines
-        from hyperspy_stereo.multiview.stereo_pair import suits_tracing, trace_pair
         from hyperspy_stereo.signals.steps.reconstructing import (
             detected_views,
             measure_face_distance,

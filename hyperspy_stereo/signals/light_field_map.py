@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import LazySignal2D
 
-from hyperspy_stereo.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.signals.dislocation_map import DislocationMap
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.light_field import CORES

@@ -29,14 +29,14 @@ from hyperspy_stereo.files.pictures import (
 from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.geometry.pixel_size import length_name
-from hyperspy_stereo.provenance import name_sources, source_files
+from hyperspy_stereo.records.provenance import name_sources, source_files
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.scan.segments.titles import find_quadrants
 from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, ENERGY_LIMITS_KEV
 from hyperspy_stereo.signals.steps.few_views.segment_layout import TITLES
-from hyperspy_stereo.warning_classes import WarningLog
 
 SCAN_TYPE = "Diffraction4D-Stereo"
 # Formats whose readers cannot leave the data on disk.

@@ -9,9 +9,9 @@ import dask.array as da
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
+from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.registration.mosaic import place_images
 from hyperspy_stereo.scan.regions import block_sums
-from hyperspy_stereo.warning_classes import AlignmentWarning
 
 
 def stitch(signals: Sequence[Signal2D]) -> Signal2D:

@@ -10,7 +10,8 @@ from hyperspy.signals import LazySignal2D
 from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
-from hyperspy_stereo.provenance import record_of
+from hyperspy_stereo.records.provenance import record_of
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.signals.steps.particles.clouds import particle_cloud, planar_cloud
 from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 from hyperspy_stereo.signals.steps.particles.tables import (
@@ -19,7 +20,6 @@ from hyperspy_stereo.signals.steps.particles.tables import (
     read_detections,
 )
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -13,10 +13,18 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.kernel_cache import fill_in_background
-from hyperspy_stereo.progress import stages
-from hyperspy_stereo.provenance import record_of, sources_of
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.provenance import record_of, sources_of
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+    warn_user,
+    warnings_of,
+    withdraw_warnings,
+)
+from hyperspy_stereo.runtime.kernel_cache import fill_in_background
+from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
@@ -39,14 +47,6 @@ from hyperspy_stereo.signals.steps.showing import cards
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-    warn_user,
-    warnings_of,
-    withdraw_warnings,
-)
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
-fill_in_background("hyperspy_stereo.light_field.first_kernels", sum_under)
+fill_in_background("hyperspy_stereo.engines.light_field.first_kernels", sum_under)
 with warnings.catch_warnings(), checks.clock("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
@@ -864,7 +864,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         --------
         >>> s.calibrate_crystal("Ni").next_reflections(defocus_sign=1)  # doctest: +SKIP
         """
-        from hyperspy_stereo.multiview.notes.holder import Holder
+        from hyperspy_stereo.engines.multiview.notes.holder import Holder
         from hyperspy_stereo.signals.steps.tilting.planning import next_reflections
 
         limit = checks.real_number(max_tilt, "max_tilt", "degrees")

@@ -15,6 +15,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.scan.segments.titles import find_quadrants
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
@@ -31,7 +32,6 @@ from hyperspy_stereo.signals.steps.stacking import as_list, stacked
 from hyperspy_stereo.signals.steps.tilting.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
 from hyperspy_stereo.signals.view_stack import AXIS_COLUMN, RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -302,7 +302,7 @@ class StereoPair(ViewStack):
         >>> pair.align(tilt_axis=0).metadata.Stereo.Alignment.matrix.round()[:, 2]
         array([-20.,   6.])
         """
-        from hyperspy_stereo.multiview.stereo_pair import pose_by_lines
+        from hyperspy_stereo.engines.multiview.stereo_pair import pose_by_lines
         from hyperspy_stereo.registration.views import register_views
 
         log = WarningLog()

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 from hyperspy.signals import BaseSignal
 from tqdm import tqdm
 
-from hyperspy_stereo.cluster import active_client, as_finished
 from hyperspy_stereo.files.pictures import has_channels
+from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.cluster import active_client, as_finished
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.tracking.time_series import TimeSeries
-from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -15,15 +15,15 @@ from hyperspy.signals import BaseSignal, Signal2D
 from hyperspy_stereo.files.axes import calibrate, restore_pixel_sizes
 from hyperspy_stereo.geometry.affine import affine_scale, compose_affine
 from hyperspy_stereo.geometry.views import ViewGeometry, check_geometry, stereo_angle
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+)
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.few_views.origins import Origin, release_source
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.renewal.ancestry import Ancestry

@@ -5,6 +5,6 @@ Arrays in, arrays out. The four functions that make signals, `simulate_stereo_pa
 `hyperspy_stereo.datasets` and can be called from here too.
 """
 
-from hyperspy_stereo.lazy import attach
+from hyperspy_stereo.runtime.lazy import attach
 
 __getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -1,5 +1,5 @@
 """How far a segmentation is from the truth, by persistent homology, and what a mask holds."""
 
-from hyperspy_stereo.lazy import attach
+from hyperspy_stereo.runtime.lazy import attach
 
 __getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.summaries import html_card
+from hyperspy_stereo.records.summaries import html_card
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.filtrations import FAMILIES
 from hyperspy_stereo.topology.networks import LineGraph

@@ -13,7 +13,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 
 TILE_IN, TILE_OUT = 6, 4
 INPUT_BASIS = np.array(

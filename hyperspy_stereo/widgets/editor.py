@@ -16,7 +16,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
     ImageQualityWarning,

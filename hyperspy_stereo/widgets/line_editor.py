@@ -17,7 +17,7 @@ from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     WarningLog,
 )
 from hyperspy_stereo.widgets.cell_output import (

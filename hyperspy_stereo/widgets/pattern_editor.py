@@ -9,9 +9,9 @@ from typing import Any
 
 import ipywidgets
 
-from hyperspy_stereo.multiview.patterns import corrections
-from hyperspy_stereo.multiview.patterns.indexing import PatternIndexing, index_pattern_set
-from hyperspy_stereo.multiview.patterns.panels import list_panels
+from hyperspy_stereo.engines.multiview.patterns import corrections
+from hyperspy_stereo.engines.multiview.patterns.indexing import PatternIndexing, index_pattern_set
+from hyperspy_stereo.engines.multiview.patterns.panels import list_panels
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import new_figure, png_of
 from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns

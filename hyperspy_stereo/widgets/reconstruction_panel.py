@@ -15,7 +15,7 @@ from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.provenance import is_from_light_field
+from hyperspy_stereo.records.provenance import is_from_light_field
 from hyperspy_stereo.signals.light_field import LightField
 from hyperspy_stereo.signals.steps.showing.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red

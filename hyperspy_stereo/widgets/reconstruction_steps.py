@@ -16,9 +16,9 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.provenance import variable_name
+from hyperspy_stereo.records.provenance import variable_name
+from hyperspy_stereo.records.summaries import format_with_error
 from hyperspy_stereo.signals.light_field import LightField
-from hyperspy_stereo.summaries import format_with_error
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

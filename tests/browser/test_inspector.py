@@ -25,7 +25,7 @@ import json
 import numpy as np
 from scipy.spatial import cKDTree
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
+from hyperspy_stereo.lines.record.attached_ends import attached_ends
 s, truth = load_demo_scan()
 traced = s.calibrate_disc().reconstruct(defocus_sign=1, show_progressbar=False)
 s.calibrate_crystal("Ni")

@@ -7,12 +7,12 @@ from tifffile import imwrite
 
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.sheets.cells import read_index_cell
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 from hyperspy_stereo.series.request import OperatorNotes
-from hyperspy_stereo.warning_classes import WarningLog
 
 TABLE = """\
 file,g,zone axis,g azimuth,alpha,beta

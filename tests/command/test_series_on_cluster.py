@@ -7,8 +7,8 @@ from distributed import Client, get_task_stream
 from tifffile import imwrite
 
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
-from hyperspy_stereo.cluster import as_finished, worker_number
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.runtime.cluster import as_finished, worker_number
 from hyperspy_stereo.series.reading.logbook.opening import open_recording
 from hyperspy_stereo.series.reading.patterns import open_patterns
 from hyperspy_stereo.series.reading.pixels import image_of

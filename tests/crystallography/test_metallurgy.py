@@ -9,7 +9,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.plotting.metallurgy.projection import choose_view
-from hyperspy_stereo.warning_classes import defer_warnings
+from hyperspy_stereo.records.warning_classes import defer_warnings
 from tests.crystal.cif_files import FILES, write_cif
 
 ORIGIN = (0, 0, 0)

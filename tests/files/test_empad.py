@@ -5,8 +5,8 @@ import pytest
 
 from hyperspy_stereo import load
 from hyperspy_stereo.files.companions import files_behind
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.direct_reading import untouched_file
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 FRAMES = np.random.default_rng(0).normal(50, 9, (3, 5, 130, 128)).astype("<f4")
 PATTERNS = FRAMES[:, :, :128]
@@ -16,7 +16,9 @@ FIELD = (
     "<full_scan_field_of_view><x>1.08e-8</x><y>1.08e-8</y><scale_factor>0.72</scale_factor>"
     "</full_scan_field_of_view>"
 )
-pytestmark = pytest.mark.filterwarnings("error::hyperspy_stereo.warning_classes.RecordedWarning")
+pytestmark = pytest.mark.filterwarnings(
+    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+)
 
 
 def mode(name, columns, rows, fraction):

@@ -13,7 +13,9 @@ from hyperspy_stereo.scan.direct_reading import untouched_file
 
 ENERGY = "Acquisition_instrument.TEM.beam_energy"
 COUNTS = np.random.default_rng(0).integers(0, 900, (3, 5, 12, 10), np.uint16)
-pytestmark = pytest.mark.filterwarnings("error::hyperspy_stereo.warning_classes.RecordedWarning")
+pytestmark = pytest.mark.filterwarnings(
+    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+)
 
 
 def steps_of(scan):

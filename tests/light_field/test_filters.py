@@ -2,7 +2,7 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.light_field.filters import blur, shifted_sums
+from hyperspy_stereo.engines.light_field.filters import blur, shifted_sums
 
 
 @pytest.mark.parametrize("sigma", [0.7, 1.6, 6.0])

@@ -5,11 +5,11 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from hyperspy_stereo.engines.light_field import cores as channels
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.findings import findings_of, warnings_for
+from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.light_field import cores as channels
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.findings import findings_of, warnings_for
-from hyperspy_stereo.light_field.reconstruction import lines_from_cores
 
 SIDE, ANGLE = 48, 50.0
 GEOMETRY = ViewGeometry(

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 import torch
 
-from hyperspy_stereo.light_field import volume
-from hyperspy_stereo.light_field.features import Optics
-from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.engines.light_field import volume
+from hyperspy_stereo.engines.light_field.features import Optics
+from hyperspy_stereo.engines.light_field.field import LightField
 
 SIDE = 16
 

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from hyperspy_stereo.light_field.regions import false_vacuum, whole_other_grain
+from hyperspy_stereo.engines.light_field.regions import false_vacuum, whole_other_grain
 
 COLUMNS = np.tile(np.arange(120), (60, 1))
 SEEN, HAS_CORE = (COLUMNS >= 40) & (COLUMNS < 50), (COLUMNS > 70) & (COLUMNS % 10 == 0)

@@ -5,9 +5,9 @@ import pytest
 import torch
 from scipy import fft, ndimage
 
-from hyperspy_stereo.light_field.segments import apertures
-from hyperspy_stereo.light_field.segments.focusing import Segments, focus_segments
-from hyperspy_stereo.light_field.segments.rows import estimate_light_field
+from hyperspy_stereo.engines.light_field.segments import apertures
+from hyperspy_stereo.engines.light_field.segments.focusing import Segments, focus_segments
+from hyperspy_stereo.engines.light_field.segments.rows import estimate_light_field
 from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors
 from hyperspy_stereo.signals.steps.segments import sector_angles
 

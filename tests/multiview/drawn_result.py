@@ -11,16 +11,16 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import rotated_foil
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.multiview.cameras import project, stereo_angles
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.polylines import resample
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
+from hyperspy_stereo.engines.multiview.result.of_geometry import network_of_geometry, pose_images
+from hyperspy_stereo.engines.multiview.slab import Slab
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility.naming import NamedLines
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.multiview.cameras import project, stereo_angles
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.polylines import resample
-from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
-from hyperspy_stereo.multiview.slab import Slab
-from hyperspy_stereo.multiview.views.line_view import LineView
-from hyperspy_stereo.multiview.visibility.naming import NamedLines
 from hyperspy_stereo.series.reading.pixels import fingerprint_of
 
 PIXEL_NM = 1.5  # of the given images

@@ -4,10 +4,10 @@ import numpy as np
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.polylines import resample
-from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
+from hyperspy_stereo.engines.multiview.polylines import resample
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
 
 SIDE_PX = 224
 STEP_NM = 3.0

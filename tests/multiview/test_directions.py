@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import numpy as np
 import pytest
 
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes
-from hyperspy_stereo.multiview.notes.holder import axis_difference
-from hyperspy_stereo.multiview.posing.axis import AxisFit
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.notes.from_patterns import IndexedNotes
+from hyperspy_stereo.engines.multiview.notes.holder import axis_difference
+from hyperspy_stereo.engines.multiview.posing.axis import AxisFit
 from hyperspy_stereo.series.micrographs import placing
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from tests.series.noted_routes import misorientation, route

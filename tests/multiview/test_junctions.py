@@ -6,11 +6,11 @@ import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.junctions.joining import join_lines
-from hyperspy_stereo.multiview.polylines import Polylines, resample
-from hyperspy_stereo.multiview.slab import Slab
-from hyperspy_stereo.multiview.visibility.naming import NamedLines
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.junctions.joining import join_lines
+from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
+from hyperspy_stereo.engines.multiview.slab import Slab
+from hyperspy_stereo.engines.multiview.visibility.naming import NamedLines
 
 TRIANGLE = np.array([(1, -1, 0), (0, 1, -1), (-1, 0, 1)]) / 2
 CANDIDATES = np.vstack([TRIANGLE, -TRIANGLE])

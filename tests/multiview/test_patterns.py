@@ -13,9 +13,9 @@ from benchmarks.fields.patterns import is_right
 from hyperspy_stereo import CalibrationWarning, index_patterns
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.multiview.patterns.direct_beam import find_direct_beams
-from hyperspy_stereo.multiview.patterns.rows import find_rows
-from hyperspy_stereo.multiview.patterns.spots import find_spots
+from hyperspy_stereo.engines.multiview.patterns.direct_beam import find_direct_beams
+from hyperspy_stereo.engines.multiview.patterns.rows import find_rows
+from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
 from hyperspy_stereo.series.reading.patterns import read_pixel_size
 from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern

@@ -4,14 +4,14 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
+from hyperspy_stereo.engines.multiview.planar.chains import cut_chain
+from hyperspy_stereo.engines.multiview.planar.following import Follower, collect_tracks
+from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.engines.multiview.visibility.blank_areas import find_blank_areas
+from hyperspy_stereo.engines.multiview.visibility.judging import judge_lines
 from hyperspy_stereo.lines.series.verdicts import Verdict
-from hyperspy_stereo.multiview.planar.chains import cut_chain
-from hyperspy_stereo.multiview.planar.following import Follower, collect_tracks
-from hyperspy_stereo.multiview.polylines import Polylines, resample
-from hyperspy_stereo.multiview.views.line_view import LineView
-from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
-from hyperspy_stereo.multiview.visibility.blank_areas import find_blank_areas
-from hyperspy_stereo.multiview.visibility.judging import judge_lines
 from tests.multiview.drawn_views import draw_lines
 
 CAMERA = np.eye(2, 4)

@@ -4,14 +4,14 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import reconstruct_series
-from hyperspy_stereo.multiview.cameras import project
-from hyperspy_stereo.multiview.overlay.marks import Marks
-from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.posing.placing import place_views
-from hyperspy_stereo.multiview.posing.proving import fits_marks
-from hyperspy_stereo.multiview.views.line_view import LineView
-from hyperspy_stereo.multiview.visibility.extinctions import pool_inseparable
-from hyperspy_stereo.multiview.visibility.faint_areas import (
+from hyperspy_stereo.engines.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.overlay.marks import Marks
+from hyperspy_stereo.engines.multiview.polylines import Polylines
+from hyperspy_stereo.engines.multiview.posing.placing import place_views
+from hyperspy_stereo.engines.multiview.posing.proving import fits_marks
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility.extinctions import pool_inseparable
+from hyperspy_stereo.engines.multiview.visibility.faint_areas import (
     find_drowning_areas,
     find_faint_areas,
     list_neighbours,

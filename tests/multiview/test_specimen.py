@@ -8,23 +8,23 @@ from scipy.linalg import sqrtm
 from skimage.draw import polygon2mask
 
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.engines.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.polylines import normalise, resample
+from hyperspy_stereo.engines.multiview.posing.placing import Placement
+from hyperspy_stereo.engines.multiview.reconstruction import describe_geometry
+from hyperspy_stereo.engines.multiview.slab import Slab
+from hyperspy_stereo.engines.multiview.specimen.habits import Habits
+from hyperspy_stereo.engines.multiview.specimen.meshes import drop_meshes
+from hyperspy_stereo.engines.multiview.specimen.ring_evidence import Cues, rate_rings
+from hyperspy_stereo.engines.multiview.specimen.rings import Ring, fit_rings
+from hyperspy_stereo.engines.multiview.specimen.seams import find_seams
+from hyperspy_stereo.engines.multiview.specimen.sheets import find_sheets
+from hyperspy_stereo.engines.multiview.specimen.sorting import Suspicion, sort_lines
+from hyperspy_stereo.engines.multiview.specimen.survey import list_fault_normals
 from hyperspy_stereo.lines.detection.features import Ellipses, decode_shapes, encode_shapes
 from hyperspy_stereo.lines.series.answers import match_up_to_sign
 from hyperspy_stereo.lines.series.findings import Finding, Kind, Role
 from hyperspy_stereo.lines.series.partials import assign_roles
-from hyperspy_stereo.multiview.cameras import project
-from hyperspy_stereo.multiview.polylines import normalise, resample
-from hyperspy_stereo.multiview.posing.placing import Placement
-from hyperspy_stereo.multiview.reconstruction import describe_geometry
-from hyperspy_stereo.multiview.slab import Slab
-from hyperspy_stereo.multiview.specimen.habits import Habits
-from hyperspy_stereo.multiview.specimen.meshes import drop_meshes
-from hyperspy_stereo.multiview.specimen.ring_evidence import Cues, rate_rings
-from hyperspy_stereo.multiview.specimen.rings import Ring, fit_rings
-from hyperspy_stereo.multiview.specimen.seams import find_seams
-from hyperspy_stereo.multiview.specimen.sheets import find_sheets
-from hyperspy_stereo.multiview.specimen.sorting import Suspicion, sort_lines
-from hyperspy_stereo.multiview.specimen.survey import list_fault_normals
 from tests.multiview.drawn_views import (
     GROUPS,
     SIDE_PX,

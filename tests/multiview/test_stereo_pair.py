@@ -9,13 +9,13 @@ from scipy.spatial import cKDTree
 from skimage.transform import rescale
 
 from hyperspy_stereo import DislocationMap, DislocationNetwork, StereoPair
+from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
+from hyperspy_stereo.engines.multiview.posing.pair import pair_rotations
+from hyperspy_stereo.engines.multiview.stereo_pair import pose_by_lines
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine, rotation_affine
-from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.posing.pair import pair_rotations
-from hyperspy_stereo.multiview.stereo_pair import pose_by_lines
+from hyperspy_stereo.records.warning_classes import AlignmentWarning, warnings_of
 from hyperspy_stereo.registration import views as registration
 from hyperspy_stereo.registration.by_lines import NoAgreementError
-from hyperspy_stereo.warning_classes import AlignmentWarning, warnings_of
 from tests.multiview.drawn_views import SIDE_PX, draw_arcs, draw_lines
 
 ANGLE_DEG = 16.0

@@ -3,15 +3,15 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.multiview.adjustment import adjust_lines
-from hyperspy_stereo.multiview.cameras import project
-from hyperspy_stereo.multiview.polylines import Polylines, resample
-from hyperspy_stereo.multiview.posing.placing import place_views
-from hyperspy_stereo.multiview.posing.resection import resect
-from hyperspy_stereo.multiview.slab import Slab, fit_slab
-from hyperspy_stereo.multiview.tracing.pruning import keep_certain
-from hyperspy_stereo.multiview.tracing.search import trace_lines
-from hyperspy_stereo.multiview.views.crests import find_crests
+from hyperspy_stereo.engines.multiview.adjustment import adjust_lines
+from hyperspy_stereo.engines.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
+from hyperspy_stereo.engines.multiview.posing.placing import place_views
+from hyperspy_stereo.engines.multiview.posing.resection import resect
+from hyperspy_stereo.engines.multiview.slab import Slab, fit_slab
+from hyperspy_stereo.engines.multiview.tracing.pruning import keep_certain
+from hyperspy_stereo.engines.multiview.tracing.search import trace_lines
+from hyperspy_stereo.engines.multiview.views.crests import find_crests
 from tests.multiview.drawn_views import (
     GROUPS,
     TILTS,

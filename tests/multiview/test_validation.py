@@ -5,9 +5,9 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
-from hyperspy_stereo.multiview.validation import check_by_prediction
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.engines.multiview.reconstruction import reconstruct_geometry
+from hyperspy_stereo.engines.multiview.validation import check_by_prediction
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from tests.multiview.drawn_views import (
     GROUPS,
     STEP_NM,

@@ -7,18 +7,18 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.joint_fit.result.new_lines import judge_new_lines
+from hyperspy_stereo.engines.joint_fit.result.new_lines import judge_new_lines
+from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
+from hyperspy_stereo.engines.multiview.visibility import foreign
+from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.engines.multiview.visibility.judging import judge_lines
 from hyperspy_stereo.lines.series import verdicts
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection, count_decided
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_record
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
-from hyperspy_stereo.multiview.polylines import Polylines, resample
-from hyperspy_stereo.multiview.visibility import foreign
-from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
-from hyperspy_stereo.multiview.visibility.judging import judge_lines
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.by_hand.overruling import overrule
-from hyperspy_stereo.warning_classes import CalibrationWarning
 from tests.multiview.drawn_result import drawn_result
 
 UNDECIDED = 2  # a line of the drawn result

@@ -9,16 +9,16 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.multiview.cameras import project, unshifted_cameras
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.polylines import Polylines, normalise, resample
-from hyperspy_stereo.multiview.slab import Slab
-from hyperspy_stereo.multiview.views.line_view import LineView
-from hyperspy_stereo.multiview.visibility import arrangement
-from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
-from hyperspy_stereo.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.multiview.cameras import project, unshifted_cameras
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.polylines import Polylines, normalise, resample
+from hyperspy_stereo.engines.multiview.slab import Slab
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility import arrangement
+from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
 
 REFLECTIONS = [(2, 0, 0), (1, 1, -1), (-1, 1, -1), (0, -2, 0)]
 FOILS = 2 * [

@@ -7,16 +7,16 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.scan_cores import ScanCores
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.curves import Curve
-from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.misfit import Measurement
-from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.search import Search
-from hyperspy_stereo.refinement.vectors import Vectors
-from hyperspy_stereo.refinement.views import BandViews, scan_positions
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.curves import Curve
+from hyperspy_stereo.engines.refinement.foil import Foil
+from hyperspy_stereo.engines.refinement.misfit import Measurement
+from hyperspy_stereo.engines.refinement.model import Model
+from hyperspy_stereo.engines.refinement.search import Search
+from hyperspy_stereo.engines.refinement.vectors import Vectors
+from hyperspy_stereo.engines.refinement.views import BandViews, scan_positions
 
 NICKEL = FoilOrientation("Ni", (0, 3, 2), (2, 0, 0), azimuth=90)
 SIDE, STEP, N_ROWS, NOISE, GAIN = 40, 3.0, 9, 0.025, 0.5

@@ -4,12 +4,12 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.light_field.calibration import calibration_from_text
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.calibration import Evidence, probabilities, trusted_moves
-from hyperspy_stereo.refinement.moves.burgers import Comparison
-from hyperspy_stereo.refinement.result import MIN_PROBABILITY
-from hyperspy_stereo.refinement.vectors import Vectors
+from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.calibration import Evidence, probabilities, trusted_moves
+from hyperspy_stereo.engines.refinement.moves.burgers import Comparison
+from hyperspy_stereo.engines.refinement.result import MIN_PROBABILITY
+from hyperspy_stereo.engines.refinement.vectors import Vectors
 
 N_NODES = 12
 NICKEL = FoilOrientation("Ni", (0, 3, 2), (2, 0, 0))  # g.b is +1 or -1 for all that it shows

@@ -6,10 +6,10 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.refinement.beams import Row, strong_beams
-from hyperspy_stereo.refinement.displacement import add_line_phases, segment_table
-from hyperspy_stereo.refinement.misfit import Fit, Measurement, Window
-from hyperspy_stereo.refinement.rays import Rays
+from hyperspy_stereo.engines.refinement.beams import Row, strong_beams
+from hyperspy_stereo.engines.refinement.displacement import add_line_phases, segment_table
+from hyperspy_stereo.engines.refinement.misfit import Fit, Measurement, Window
+from hyperspy_stereo.engines.refinement.rays import Rays
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams, slice_tables
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation

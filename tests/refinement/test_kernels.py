@@ -5,11 +5,14 @@ import pytest
 from scipy import ndimage
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.refinement import displacement
-from hyperspy_stereo.refinement.beams import Row, strong_beams
-from hyperspy_stereo.refinement.kernels.gauged_propagation import gauged_tables, propagate_upwards
-from hyperspy_stereo.refinement.kernels.shifted_sums import sum_shifted
-from hyperspy_stereo.refinement.rays import shift_taps
+from hyperspy_stereo.engines.refinement import displacement
+from hyperspy_stereo.engines.refinement.beams import Row, strong_beams
+from hyperspy_stereo.engines.refinement.kernels.gauged_propagation import (
+    gauged_tables,
+    propagate_upwards,
+)
+from hyperspy_stereo.engines.refinement.kernels.shifted_sums import sum_shifted
+from hyperspy_stereo.engines.refinement.rays import shift_taps
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation

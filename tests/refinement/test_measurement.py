@@ -2,7 +2,7 @@
 
 import pytest
 
-from hyperspy_stereo.refinement.misfit import Measurement
+from hyperspy_stereo.engines.refinement.misfit import Measurement
 
 
 def test_noise_alone_is_too_little_to_judge_a_fit(scene):

@@ -6,12 +6,12 @@ from itertools import pairwise, product
 import numpy as np
 import pytest
 
-from hyperspy_stereo.refinement.chain import Steps, log_evidence_of, posterior_of
-from hyperspy_stereo.refinement.curves import Curve
-from hyperspy_stereo.refinement.moves.depth_table import depth_table
-from hyperspy_stereo.refinement.moves.foil_fit import with_centred_band, with_fitted_foil
-from hyperspy_stereo.refinement.moves.sideways import moved_sideways
-from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS
+from hyperspy_stereo.engines.refinement.chain import Steps, log_evidence_of, posterior_of
+from hyperspy_stereo.engines.refinement.curves import Curve
+from hyperspy_stereo.engines.refinement.moves.depth_table import depth_table
+from hyperspy_stereo.engines.refinement.moves.foil_fit import with_centred_band, with_fitted_foil
+from hyperspy_stereo.engines.refinement.moves.sideways import moved_sideways
+from hyperspy_stereo.engines.refinement.objective import CORRELATED_POSITIONS
 
 
 def depth_errors(scene, track):

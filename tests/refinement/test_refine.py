@@ -14,13 +14,13 @@ from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.structure.shapes import loop_type
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
+from hyperspy_stereo.engines.refinement.result import MIN_PROBABILITY
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.refinement.result import MIN_PROBABILITY
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 LEFT, TOP, SIDE = 16, 60, 52
 
@@ -171,7 +171,7 @@ def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part,
 @pytest.mark.slow
 def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkeypatch, tmp_path):
     scan, _, lines = part
-    monkeypatch.setattr("hyperspy_stereo.refinement.misfit.MIN_JUDGED_SIGNAL", 1e3)
+    monkeypatch.setattr("hyperspy_stereo.engines.refinement.misfit.MIN_JUDGED_SIGNAL", 1e3)
     with pytest.warns(UserWarning) as caught:
         result = scan.refine(
             lines.keep(lines.line_index == 0).set_foil_thickness(1500), ORIENTATION
@@ -321,7 +321,7 @@ def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
 def test_a_refuted_line_is_named_and_saved_and_gets_no_value(part, tmp_path, monkeypatch):
     scan, _, lines = part
     monkeypatch.setattr(
-        "hyperspy_stereo.refinement.result.is_refuted", lambda line, _: line.support > 0.5
+        "hyperspy_stereo.engines.refinement.result.is_refuted", lambda line, _: line.support > 0.5
     )
     with pytest.warns(ImageQualityWarning, match="refutes line 0"):
         refuted = scan.refine(lines.keep(lines.line_index < 2), ORIENTATION)

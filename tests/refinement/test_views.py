@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.refinement.views import merge_views
+from hyperspy_stereo.engines.refinement.views import merge_views
 
 SIDE, STEP, APERTURE, DEFOCUS = 48, 3.0, 0.03, 200.0
 

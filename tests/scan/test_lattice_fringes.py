@@ -9,8 +9,8 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.fringes.carrier import find_carrier
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

@@ -37,7 +37,7 @@ def test_the_last_bins_of_a_window_have_fewer_pixels():
 @pytest.mark.slow
 def test_a_lazy_scan_is_read_without_importing_distributed():
     program = (
-        "import sys, dask.array; from hyperspy_stereo.cluster import computed; "
+        "import sys, dask.array; from hyperspy_stereo.runtime.cluster import computed; "
         "print(*computed(dask.array.ones(3).sum()), 'distributed' in sys.modules)"
     )
     run = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True)

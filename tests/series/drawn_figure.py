@@ -7,7 +7,7 @@ import numpy as np
 from PIL import Image
 from scipy import ndimage
 
-from hyperspy_stereo.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.cameras import project
 from tests.multiview.drawn_views import SIDE_PX, distort, draw_arcs, draw_lines, rotations_of
 
 G = [(1, 1, 0), (1, -1, 0), (2, 0, 0), (0, 2, 0)]

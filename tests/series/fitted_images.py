@@ -13,28 +13,28 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.joint_fit.joint.arms import LOOSE, Arm
-from hyperspy_stereo.joint_fit.joint.faces import Faces
-from hyperspy_stereo.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.joint_fit.joint.state import JointState
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.joint_fit.joint_search import JointSearch
-from hyperspy_stereo.joint_fit.moves.ends import settle_ends
-from hyperspy_stereo.joint_fit.registration import Pose
-from hyperspy_stereo.joint_fit.result.assembly import assemble_network
-from hyperspy_stereo.joint_fit.result.image_calibration import image_calibration
-from hyperspy_stereo.joint_fit.result.segments import list_segments
-from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit
-from hyperspy_stereo.multiview.result.line_map import LineMap
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.image_model import (
+from hyperspy_stereo.engines.joint_fit.joint.arms import LOOSE, Arm
+from hyperspy_stereo.engines.joint_fit.joint.faces import Faces
+from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
+from hyperspy_stereo.engines.joint_fit.joint.state import JointState
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.joint_search import JointSearch
+from hyperspy_stereo.engines.joint_fit.moves.ends import settle_ends
+from hyperspy_stereo.engines.joint_fit.registration import Pose
+from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.engines.joint_fit.result.image_calibration import image_calibration
+from hyperspy_stereo.engines.joint_fit.result.segments import list_segments
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
+from hyperspy_stereo.engines.multiview.result.line_map import LineMap
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.foil import Foil
+from hyperspy_stereo.engines.refinement.image_model import (
     ImageModel,
     choose_direction_step,
     image_views,
     measure_images,
 )
+from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.series.reading.pixels import fingerprint_of
 from tests.series.modelled_images import THICKNESS, network_of_images, prediction_of
 from tests.series.modelled_series import ARMS, FOILS, MIDDLE, NODE, SIDE, STEP, VECTORS, number_of

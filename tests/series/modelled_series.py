@@ -8,25 +8,25 @@ import numpy as np
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.joint_fit.joint.arms import LOOSE, Arm
-from hyperspy_stereo.joint_fit.joint.faces import Faces
-from hyperspy_stereo.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.joint_fit.joint.state import JointState
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.joint_fit.joint_search import JointSearch
-from hyperspy_stereo.joint_fit.moves.ends import settle_ends
-from hyperspy_stereo.joint_fit.registration import Pose
-from hyperspy_stereo.joint_fit.result.assembly import assemble_network
-from hyperspy_stereo.joint_fit.result.segments import list_segments
-from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit
-from hyperspy_stereo.light_field.calibration import calibration_from_text
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.scan_cores import ScanCores
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.misfit import Measurement
-from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.engines.joint_fit.joint.arms import LOOSE, Arm
+from hyperspy_stereo.engines.joint_fit.joint.faces import Faces
+from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
+from hyperspy_stereo.engines.joint_fit.joint.state import JointState
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.joint_search import JointSearch
+from hyperspy_stereo.engines.joint_fit.moves.ends import settle_ends
+from hyperspy_stereo.engines.joint_fit.registration import Pose
+from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.engines.joint_fit.result.segments import list_segments
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
+from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.foil import Foil
+from hyperspy_stereo.engines.refinement.misfit import Measurement
+from hyperspy_stereo.engines.refinement.model import Model
+from hyperspy_stereo.engines.refinement.views import BandViews
 
 SIDE, STEP, N_ROWS, NOISE = 36, 3.5, 7, 0.02
 REFLECTIONS = np.array([(2, 0, 0), (1, 1, -1), (2, -2, 0)])

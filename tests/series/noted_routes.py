@@ -6,7 +6,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import laue_operations, proper_rotations
-from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
 
 ROUTES = {
     "one zone": ("Ni", [(2, 0, 0), (1, 1, -1), (1, -1, 1)], [(0, 1, 1)] * 3),

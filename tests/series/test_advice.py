@@ -9,8 +9,8 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal import FoilOrientation, crystal
 from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.strong_reflections import strongest_zone, warn_if_faint
-from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
-from hyperspy_stereo.joint_fit.planning import plan_reflections
+from hyperspy_stereo.engines.joint_fit.one_zone import warn_of_one_zone
+from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
 from hyperspy_stereo.simulation.specimens.deformed import usual_orientation
 from tests.crystal.cif_files import FILES, write_cif
 

@@ -10,13 +10,13 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import demo_images
+from hyperspy_stereo.engines.joint_fit.images import fitting
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.joint_fit.images import fitting
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
+from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
-from hyperspy_stereo.warning_classes import warnings_of
 from tests.series.noted_routes import route
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

@@ -11,13 +11,13 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import ImageQualityWarning, load
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.light_field.by_hand import corrections
-from hyperspy_stereo.light_field.by_hand.change import changed_network
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.light_field.by_hand import corrections
+from hyperspy_stereo.engines.light_field.by_hand.change import changed_network
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.series.by_hand.refit import refit_network
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation, find_candidate, with_vector
-from hyperspy_stereo.warning_classes import warnings_of
 from tests.series.modelled_series import NODE, junction, lines_in_scan, network_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")

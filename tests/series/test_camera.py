@@ -5,9 +5,9 @@ import pytest
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.joint_fit.camera import OwnCamera, guess_setup
-from hyperspy_stereo.joint_fit.camera_check import TracedScan, check_setup
-from hyperspy_stereo.joint_fit.registration import Curves
+from hyperspy_stereo.engines.joint_fit.camera import OwnCamera, guess_setup
+from hyperspy_stereo.engines.joint_fit.camera_check import TracedScan, check_setup
+from hyperspy_stereo.engines.joint_fit.registration import Curves
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.signals.steps.crystal.orienting import detector_to_scan
 

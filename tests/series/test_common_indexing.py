@@ -12,7 +12,7 @@ from benchmarks.scans.series_ground import ONE_ZONE, simulated_series
 from hyperspy_stereo import CalibrationWarning
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.refinement.misfit import Measurement
+from hyperspy_stereo.engines.refinement.misfit import Measurement
 from hyperspy_stereo.scan.indexing import in_grain
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.series.scans.calibrating import Member, calibrate_alone
@@ -24,7 +24,9 @@ from hyperspy_stereo.series.scans.common_indexing import (
 from hyperspy_stereo.series.scans.joining import JointFit, find_unexplained
 from tests.series.modelled_series import junction
 
-pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning")
+pytestmark = pytest.mark.filterwarnings(
+    "ignore::hyperspy_stereo.records.warning_classes.RecordedWarning"
+)
 COPPER = crystal("Cu")
 
 

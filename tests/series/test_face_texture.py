@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.joint_fit.moves.face_texture import fit_face_texture
-from hyperspy_stereo.refinement.views import scan_positions
+from hyperspy_stereo.engines.joint_fit.moves.face_texture import fit_face_texture
+from hyperspy_stereo.engines.refinement.views import scan_positions
 from tests.series.modelled_series import SIDE, STEP, junction
 
 

@@ -8,14 +8,14 @@ import pytest
 from scipy.optimize import milp
 from scipy.sparse.linalg import splu
 
-from hyperspy_stereo.joint_fit.images.fitting import UnexplainedError
-from hyperspy_stereo.joint_fit.joint_search import JointSearch
-from hyperspy_stereo.joint_fit.moves import geometry
-from hyperspy_stereo.joint_fit.topology import programme
-from hyperspy_stereo.joint_fit.topology.meetings import Meeting
+from hyperspy_stereo.engines.joint_fit.images.fitting import UnexplainedError
+from hyperspy_stereo.engines.joint_fit.joint_search import JointSearch
+from hyperspy_stereo.engines.joint_fit.moves import geometry
+from hyperspy_stereo.engines.joint_fit.topology import programme
+from hyperspy_stereo.engines.joint_fit.topology.meetings import Meeting
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 from hyperspy_stereo.series.micrographs.by_contrast import unexplained_if_solver_fails
 from hyperspy_stereo.solvers import skip_if_solver_fails
-from hyperspy_stereo.warning_classes import RecordedWarning
 from tests.series.modelled_series import junction, segments_of
 from tests.series.test_joint_fit import lowered
 

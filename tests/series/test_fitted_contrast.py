@@ -6,8 +6,8 @@ import pytest
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystallography.likelihood import candidates_of
-from hyperspy_stereo.joint_fit.placing import Reflection
-from hyperspy_stereo.joint_fit.registration import Curves, Pose
+from hyperspy_stereo.engines.joint_fit.placing import Reflection
+from hyperspy_stereo.engines.joint_fit.registration import Curves, Pose
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.series.pairs.fitted import FittedContrast
 

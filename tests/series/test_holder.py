@@ -5,8 +5,8 @@ import pytest
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.joint_fit.planning import plan_reflections
-from hyperspy_stereo.multiview.notes.holder import Holder
+from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
+from hyperspy_stereo.engines.multiview.notes.holder import Holder
 
 
 def about(azimuth, degrees):

@@ -9,17 +9,17 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.engines.joint_fit.images.courses import Course, find_unexplained
+from hyperspy_stereo.engines.joint_fit.images.quality import measure_coverage
+from hyperspy_stereo.engines.joint_fit.images.search import ImageSearch
+from hyperspy_stereo.engines.joint_fit.joint.arms import Arm
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.moves.geometry import fit_courses
+from hyperspy_stereo.engines.joint_fit.moves.imaging_search import search_imaging
+from hyperspy_stereo.engines.joint_fit.moves.indexing_choice import choose_indexing
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.image_model import measure_images
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.joint_fit.images.courses import Course, find_unexplained
-from hyperspy_stereo.joint_fit.images.quality import measure_coverage
-from hyperspy_stereo.joint_fit.images.search import ImageSearch
-from hyperspy_stereo.joint_fit.joint.arms import Arm
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.joint_fit.moves.geometry import fit_courses
-from hyperspy_stereo.joint_fit.moves.imaging_search import search_imaging
-from hyperspy_stereo.joint_fit.moves.indexing_choice import choose_indexing
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.image_model import measure_images
 from tests.series.fitted_images import junction_in_images
 
 

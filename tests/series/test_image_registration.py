@@ -8,15 +8,15 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.engines.joint_fit.images.area import Area, Optics
+from hyperspy_stereo.engines.joint_fit.images.detecting import Detection
+from hyperspy_stereo.engines.joint_fit.images.face_layers import remove_face_texture
+from hyperspy_stereo.engines.joint_fit.images.placement import Placement
+from hyperspy_stereo.engines.joint_fit.images.registering import Registration, register_images
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.reconstruction import reconstruct_geometry
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.joint_fit.images.area import Area, Optics
-from hyperspy_stereo.joint_fit.images.detecting import Detection
-from hyperspy_stereo.joint_fit.images.face_layers import remove_face_texture
-from hyperspy_stereo.joint_fit.images.placement import Placement
-from hyperspy_stereo.joint_fit.images.registering import Registration, register_images
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
-from hyperspy_stereo.multiview.recorded import RecordedImage
 
 SIDE, STEP, THICKNESS, NOISE = 72, 3.5, 150.0, 0.01
 TILTS_DEG = [(0, -8), (-7, 4), (6, 6), (0, 8), (7, -4), (-6, -6)]

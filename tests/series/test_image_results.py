@@ -10,15 +10,15 @@ import pandas as pd
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.engines.joint_fit.result.second_opinion import pool_opinions
 from hyperspy_stereo.files.vtp import read_document, read_vtp
-from hyperspy_stereo.joint_fit.result.second_opinion import pool_opinions
 from hyperspy_stereo.lines.record.signs import describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE, colouring_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 from tests.series.modelled_images import (
     CORNER,
     THICKNESS,

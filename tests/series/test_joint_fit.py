@@ -7,24 +7,24 @@ import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo import threads
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.joint_fit.joint import workers
-from hyperspy_stereo.joint_fit.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.joint_fit.joint_search import EXIT, JointSearch
-from hyperspy_stereo.joint_fit.moves.ends import choose_relaxation
-from hyperspy_stereo.joint_fit.moves.face_search import search_face
-from hyperspy_stereo.joint_fit.moves.geometry import fit_geometry
-from hyperspy_stereo.joint_fit.moves.shift_search import search_shifts
-from hyperspy_stereo.joint_fit.moves.splitting import choose_split_width
-from hyperspy_stereo.joint_fit.registration import Pose
-from hyperspy_stereo.joint_fit.result.segments import _join_contacts
-from hyperspy_stereo.joint_fit.seeking import seeker
-from hyperspy_stereo.joint_fit.topology.meetings import MAX_GROUPS, Ends
-from hyperspy_stereo.joint_fit.topology.pieces import Piece
-from hyperspy_stereo.joint_fit.topology.zipping import zip_arms
-from hyperspy_stereo.light_field.calibration import calibration_from_text
+from hyperspy_stereo.engines.joint_fit.joint import workers
+from hyperspy_stereo.engines.joint_fit.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.joint_search import EXIT, JointSearch
+from hyperspy_stereo.engines.joint_fit.moves.ends import choose_relaxation
+from hyperspy_stereo.engines.joint_fit.moves.face_search import search_face
+from hyperspy_stereo.engines.joint_fit.moves.geometry import fit_geometry
+from hyperspy_stereo.engines.joint_fit.moves.shift_search import search_shifts
+from hyperspy_stereo.engines.joint_fit.moves.splitting import choose_split_width
+from hyperspy_stereo.engines.joint_fit.registration import Pose
+from hyperspy_stereo.engines.joint_fit.result.segments import _join_contacts
+from hyperspy_stereo.engines.joint_fit.seeking import seeker
+from hyperspy_stereo.engines.joint_fit.topology.meetings import MAX_GROUPS, Ends
+from hyperspy_stereo.engines.joint_fit.topology.pieces import Piece
+from hyperspy_stereo.engines.joint_fit.topology.zipping import zip_arms
+from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
+from hyperspy_stereo.runtime import threads
 from tests.series.modelled_series import (
     ARMS,
     NODE,

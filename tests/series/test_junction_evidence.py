@@ -4,9 +4,9 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
-from hyperspy_stereo.multiview.result.assembly import Segment
-from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
+from hyperspy_stereo.engines.multiview.result.assembly import Segment
+from hyperspy_stereo.engines.multiview.result.of_geometry import assemble_on_images
 from tests.crystallography.test_metallurgy import JUNCTIONS
 from tests.multiview.drawn_result import UNTILTED, drawn_result
 

@@ -6,12 +6,12 @@ import numpy as np
 import pytest
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.engines.joint_fit.adjustment import adjust_poses
+from hyperspy_stereo.engines.joint_fit.matching import Copies, match_lines, triangulated
+from hyperspy_stereo.engines.joint_fit.merging import merge_lines
+from hyperspy_stereo.engines.joint_fit.registration import Pose
+from hyperspy_stereo.engines.joint_fit.small_loops import set_loops_aside
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.joint_fit.adjustment import adjust_poses
-from hyperspy_stereo.joint_fit.matching import Copies, match_lines, triangulated
-from hyperspy_stereo.joint_fit.merging import merge_lines
-from hyperspy_stereo.joint_fit.registration import Pose
-from hyperspy_stereo.joint_fit.small_loops import set_loops_aside
 
 UP, TILTED = np.array([0, 0, 1.0]), np.array([np.sin(0.4), 0, np.cos(0.4)])
 

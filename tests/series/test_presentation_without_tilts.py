@@ -8,8 +8,8 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo import reconstruct_series
+from hyperspy_stereo.engines.multiview.overlay.marks import map_positions
 from hyperspy_stereo.lines.series.answers import list_answers
-from hyperspy_stereo.multiview.overlay.marks import map_positions
 from tests.series.drawn_figure import G, as_signals, draw_panels
 
 pytestmark = [

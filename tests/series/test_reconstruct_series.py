@@ -20,20 +20,20 @@ from benchmarks.scans.series_scores import series_scores
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.joint_fit.planning import plan_reflections
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
 from hyperspy_stereo.series.scans.fitting import _fit_explained
-from hyperspy_stereo.warning_classes import warnings_of
 from hyperspy_stereo.widgets import edit_file
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning"),
+    pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.RecordedWarning"),
 ]
 SEED, SHAPE = 84_903, (56, 64)
 TWO_TILTS_SEED = 97_103  # which puts them on either side of the zone axis

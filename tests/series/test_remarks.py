@@ -6,9 +6,9 @@ from threading import Barrier
 
 import pytest
 
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.threads import in_threads
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 
 def warn(text):

@@ -6,7 +6,8 @@ import warnings
 import numpy as np
 import pytest
 
-from hyperspy_stereo import CalibrationWarning, Diffraction4DStereo, progress
+from hyperspy_stereo import CalibrationWarning, Diffraction4DStereo
+from hyperspy_stereo.runtime import progress
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import scan_steps
 

@@ -18,8 +18,8 @@ from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.lines.detection.polarity import find_polarity
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 from tests.series.drawn_figure import G, draw_seamed_panels
 
 pytestmark = pytest.mark.slow

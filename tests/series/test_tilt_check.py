@@ -9,11 +9,11 @@ from scipy.spatial.transform import Rotation
 
 from benchmarks.scans.series_check import spoil_depths
 from hyperspy_stereo import CalibrationWarning
+from hyperspy_stereo.engines.joint_fit.joint.arms import Arm, resample
+from hyperspy_stereo.engines.joint_fit.result.tilt_check import measure_agreement
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.joint_fit.joint.arms import Arm, resample
-from hyperspy_stereo.joint_fit.result.tilt_check import measure_agreement
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.records.warning_classes import warnings_of
 from tests.series.modelled_series import STEP, junction, lines_in_scan, network_of, number_of
 
 SPOILERS = {

@@ -8,9 +8,9 @@ import pytest
 
 from hyperspy_stereo import CalibrationWarning, reconstruct_series
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.engines.multiview.notes.families import object_to_indices
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.lines.series.answers import list_answers
-from hyperspy_stereo.multiview.notes.families import object_to_indices
-from hyperspy_stereo.multiview.notes.notes import Notes
 from hyperspy_stereo.series.reading.typed_indices import (
     read_typed_indices,
     warn_of_contradicting_names,

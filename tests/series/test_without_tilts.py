@@ -6,9 +6,9 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import CalibrationWarning, ImageQualityWarning, load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.engines.multiview.cameras import project
+from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
-from hyperspy_stereo.multiview.cameras import project
-from hyperspy_stereo.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.series.reading.points import check_marks
 from tests.multiview.drawn_views import draw_arcs
 from tests.series.drawn_figure import (

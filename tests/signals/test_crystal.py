@@ -16,12 +16,12 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, warnings_of
 from hyperspy_stereo.scan.bands.in_pattern import band_along
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
-from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of
 
 ORIENTATION = FoilOrientation("Ni", (4, 7, 0), (0, 0, 2), azimuth=93)
 NICKEL = ORIENTATION.crystal

@@ -13,9 +13,9 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.records.warning_classes import doubts_of, warnings_of
 from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors, read_apertures
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
-from hyperspy_stereo.warning_classes import doubts_of, warnings_of
 
 ANGLE = 60.0
 

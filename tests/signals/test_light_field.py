@@ -15,7 +15,7 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.light_field import volume
+from hyperspy_stereo.engines.light_field import volume
 from hyperspy_stereo.neural.weights import file_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection

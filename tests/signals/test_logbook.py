@@ -18,12 +18,12 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
 from hyperspy_stereo.crystal.structure import Crystal, Site
 from hyperspy_stereo.datasets.demo_images import FOLDER, IMAGES
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
 from hyperspy_stereo.series.reading.logbook.frames import average_frames
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
-from hyperspy_stereo.warning_classes import WarningLog
 
 TEM = "Acquisition_instrument.TEM"
 TILTS = [(-7, 1), (7, 2)]

@@ -12,12 +12,12 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.simulation.files import write_mib
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     doubts_of,
     warnings_of,
 )
+from hyperspy_stereo.simulation.files import write_mib
 
 KNOWN = {"beam_energy": 200, "convergence_angle": 60, "step": 3.0, "defocus_sign": 1}
 

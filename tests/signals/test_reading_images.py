@@ -11,12 +11,12 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.engines.multiview.preparing import binning_for, find_holes, fine_binning_for
 from hyperspy_stereo.image.fingerprint import is_same_image
-from hyperspy_stereo.multiview.preparing import binning_for, find_holes, fine_binning_for
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
 from hyperspy_stereo.series.reading.region import check_memory, check_size
 from hyperspy_stereo.series.request import OperatorNotes
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 TEM = "Acquisition_instrument.TEM"
 ARGUMENTS = {

@@ -9,8 +9,8 @@ import pytest
 from numba.core import event
 from tqdm import tqdm
 
-from hyperspy_stereo import progress
-from hyperspy_stereo.progress import dask_bar, running_clock
+from hyperspy_stereo.runtime import progress
+from hyperspy_stereo.runtime.progress import dask_bar, running_clock
 
 TICK_SECONDS = 0.005
 

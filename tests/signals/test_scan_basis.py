@@ -10,13 +10,13 @@ from scipy import ndimage
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, warnings_of
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
 from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.signals.renewal.scan_basis import Basis, Stored
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.simulation.files import write_mib
-from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning", "ignore::FutureWarning")
 

@@ -6,6 +6,7 @@ import pytest
 
 from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warnings_of
 from hyperspy_stereo.scan.segments.amplifiers import are_inverted, find_opposite_images
 from hyperspy_stereo.scan.segments.orders import find_arrangement
 from hyperspy_stereo.signals import loading
@@ -16,7 +17,6 @@ from hyperspy_stereo.signals.steps.few_views.segment_geometry import (
 )
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
-from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of, warnings_of
 from tests.signals.test_few_views import agreement, chain
 
 QUADRANTS = np.array([45, 135, 225, 315])

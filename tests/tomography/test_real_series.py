@@ -8,7 +8,9 @@ from scipy import ndimage
 
 from hyperspy_stereo import AlignmentWarning, ImageQualityWarning, StereoPair
 
-pytestmark = pytest.mark.filterwarnings("error::hyperspy_stereo.warning_classes.RecordedWarning")
+pytestmark = pytest.mark.filterwarnings(
+    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+)
 
 SIDE, TILTS = 72, np.arange(-60, 61, 5.0)
 BEADS = np.random.default_rng(3).uniform((18, 6, -10), (54, 66, 10), (16, 3))

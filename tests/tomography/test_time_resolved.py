@@ -9,7 +9,9 @@ import hyperspy_stereo
 from hyperspy_stereo import AlignmentWarning, DislocationNetwork, ImageQualityWarning, StereoPair
 from hyperspy_stereo.signals import Tomogram
 
-pytestmark = pytest.mark.filterwarnings("error::hyperspy_stereo.warning_classes.RecordedWarning")
+pytestmark = pytest.mark.filterwarnings(
+    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+)
 
 N_VIEWS, SIDE, WINDOW = 60, 32, 10
 TILTS = 140 * (np.arange(N_VIEWS) * 0.618034 % 1) - 70

@@ -11,12 +11,12 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
-from hyperspy_stereo.light_field.by_hand.corrections import extend_line, traces_of
-from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.engines.light_field.by_hand.change import Change, changed_network
+from hyperspy_stereo.engines.light_field.by_hand.corrections import extend_line, traces_of
+from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.plotting.annotated.section import depth_jumps
-from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
+from hyperspy_stereo.widgets.inspector.section import depth_jumps
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 PART = np.s_[:64, 48:]

@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import AlignmentWarning, DislocationNetwork
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

@@ -12,8 +12,8 @@ import pytest
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,

@@ -23,7 +23,7 @@ from hyperspy_stereo.columns.phase_contrast.deviations import measure_deviations
 from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
-from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -25,7 +25,7 @@ from hyperspy_stereo.crystal.structure import (
     face_centred_families,
 )
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup

@@ -14,7 +14,7 @@ from hyperspy_stereo.crystal.slip.structure_types import (
     vectors_of_structure_type,
 )
 from hyperspy_stereo.crystal.structure import PRESETS, Crystal
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 EXAMPLES = ((2, 0, 0), (0, 0, 2), (2, 2, 0))  # reflections that any centring allows
 METRIC_TOLERANCE = 0.005  # of the largest squared edge; c and a of L1_0 may differ by only 1 %

@@ -29,7 +29,7 @@ from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

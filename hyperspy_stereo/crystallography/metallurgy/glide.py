@@ -20,7 +20,7 @@ from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystallography.metallurgy.dislocations import Dislocation
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -30,7 +30,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 MAX_MISORIENTATION_DEG = 5.0  # between two areas of one grain
 COLUMNS = ("burgers", "plane", "lines", "length", "fraction", "density", "density_error")

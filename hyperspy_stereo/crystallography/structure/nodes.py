@@ -16,12 +16,12 @@ from hyperspy_stereo.crystallography.structure.junctions import (
     junction_probability,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter, runs, tangents
-from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
+from hyperspy_stereo.lines.record.attached_ends import attached_ends
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.provenance import is_from_light_field
+from hyperspy_stereo.records.provenance import is_from_light_field
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -21,7 +21,7 @@ from hyperspy_stereo.image.boundary_bands import BoundaryBand
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 COLUMNS = (
     *("x", "y", "z", "normal_x", "normal_y", "normal_z", "normal_error", "inclination"),

@@ -11,12 +11,12 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.result import NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import doubt_reference
-from hyperspy_stereo.warning_classes import RecordedWarning, warn_user
 
 CONTACT_PX = 0.75  # within which an end touches a line
 # Of the size of lines that were typed in: their pixel size is 1, whatever their unit is.

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.light_field.cores import STEEPNESS, CoreVolume
+from hyperspy_stereo.engines.light_field.cores import STEEPNESS, CoreVolume
 
 # These networks show no faces. So far above and below their volume, none draws the end of a line.
 FAR_FACES_PX = np.array([-1e4, 1e4], np.float32)

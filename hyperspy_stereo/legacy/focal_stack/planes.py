@@ -6,15 +6,15 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from hyperspy_stereo.light_field.features import (
+from hyperspy_stereo.engines.light_field.features import (
     CONTRAST_FLOOR,
     RowMoments,
     local_maps,
     plane_cues,
 )
-from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.engines.light_field.field import LightField
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.light_field import N_ROWS
-from hyperspy_stereo.threads import in_threads
 
 N_FEATURES = 11 * N_ROWS + 6
 

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.light_field.filters import shifted_sums
+from hyperspy_stereo.engines.light_field.filters import shifted_sums
 
 if TYPE_CHECKING:
     from torch import Tensor
 
-    from hyperspy_stereo.light_field.field import LightField
+    from hyperspy_stereo.engines.light_field.field import LightField
 
 N_ZONES = 8  # of rows, from one side of the Kikuchi band to the other
 PROFILE_PX = np.arange(-4.0, 4.5)  # across a line

@@ -10,6 +10,16 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
+from hyperspy_stereo.engines.light_field.field import LightField
+from hyperspy_stereo.engines.light_field.views import (
+    SURVEY_PX,
+    Views,
+    can_be_binned,
+    electrons_of,
+    focused_field,
+    survey_windows,
+)
+from hyperspy_stereo.engines.light_field.volume import MIRRORS, SMALL_SCAN_PIXELS
 from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.core_net import (
     BINS_PER_PLANE,
@@ -22,17 +32,7 @@ from hyperspy_stereo.legacy.focal_stack.core_net import (
 )
 from hyperspy_stereo.legacy.focal_stack.planes import focal_stack
 from hyperspy_stereo.legacy.focal_stack.texture import zone_images
-from hyperspy_stereo.light_field.field import LightField
-from hyperspy_stereo.light_field.views import (
-    SURVEY_PX,
-    Views,
-    can_be_binned,
-    electrons_of,
-    focused_field,
-    survey_windows,
-)
-from hyperspy_stereo.light_field.volume import MIRRORS, SMALL_SCAN_PIXELS
-from hyperspy_stereo.progress import counted
+from hyperspy_stereo.runtime.progress import counted
 
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side
 HALF_WEIGHT = 0.5  # of a reading of half the electrons, in the mean of all readings

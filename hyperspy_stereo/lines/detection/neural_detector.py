@@ -40,7 +40,7 @@ from hyperspy_stereo.lines.detection.second_look import (
 )
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 Maps = tuple[np.ndarray, np.ndarray]
 Window = tuple[slice, slice]

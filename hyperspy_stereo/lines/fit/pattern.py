@@ -17,9 +17,9 @@ from functools import lru_cache
 import numpy as np
 from scipy.ndimage import gaussian_filter1d
 
-from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.lines.fit.reprojection import Reprojection
 from hyperspy_stereo.lines.fit.strips import Strips
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 
 # px along a line over which level, contrast and noise of a view are smooth.
 LENGTH = 6.0

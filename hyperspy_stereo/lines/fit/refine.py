@@ -31,7 +31,7 @@ from hyperspy_stereo.lines.fit.reprojection import (
 )
 from hyperspy_stereo.lines.fit.strips import FlatViews, flat_views, lines_on_pixels
 from hyperspy_stereo.lines.fit.view_errors import ViewErrors, displaced
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 # px; a shorter line is too small a pattern to be distinguished from the next one.
 SHORTEST_FITTED = 10.0

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy.ndimage import uniform_filter
 
-from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.smoothing import gaussian
 from hyperspy_stereo.neural.weights import file_of, load_weights, stamp_of
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 
 if TYPE_CHECKING:
     import torch

@@ -10,7 +10,6 @@ from itertools import pairwise
 import numpy as np
 from scipy.ndimage import uniform_filter1d
 
-from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.lines.matches import MatchSettings
 from hyperspy_stereo.lines.matching.appearance import Appearance, Described, similarity_volume
 from hyperspy_stereo.lines.matching.bands import (
@@ -22,7 +21,8 @@ from hyperspy_stereo.lines.matching.bands import (
 )
 from hyperspy_stereo.lines.matching.neighbours import neighbour_costs
 from hyperspy_stereo.lines.matching.tracing import Chains
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
+from hyperspy_stereo.runtime.threads import in_threads
 
 BEYOND = -2  # in place of a hit where a label leads outside the other view
 UNREAL = 0.3  # weight of points where no line was detected

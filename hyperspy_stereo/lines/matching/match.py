@@ -54,7 +54,7 @@ from hyperspy_stereo.lines.matching.tracing import (
     find_ridges,
     grow_mask,
 )
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.threads import in_threads
 
 
 def check_inputs(

@@ -11,8 +11,8 @@ from numpy.lib.stride_tricks import sliding_window_view
 from scipy import ndimage
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.image.smoothing import gaussian, squared_distance
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 
 
 @dataclass(frozen=True)

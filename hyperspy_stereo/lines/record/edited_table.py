@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.record.parts import Basis, hand_on_point_values, part
 from hyperspy_stereo.lines.record.point_values import UNKNOWN, find_sources
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -18,10 +18,10 @@ from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.fit_state import fit_from_state, fit_state
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.record import Series
-from hyperspy_stereo.provenance import record_from_text
+from hyperspy_stereo.records.provenance import record_from_text
+from hyperspy_stereo.records.warning_classes import RecordedWarning
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
-from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt, doubt_of, reword
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.record.point_values import UNKNOWN
-from hyperspy_stereo.warning_classes import set_warnings, warnings_of
+from hyperspy_stereo.records.doubts import Doubt, doubt_of, reword
+from hyperspy_stereo.records.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

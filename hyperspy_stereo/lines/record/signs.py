@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.warning_classes import doubts_of
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import doubts_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -8,8 +8,8 @@ from functools import cached_property
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 CHECK = "The check by tilting"  # begins a warning
 VERDICTS = {True: "passed", False: "FAILED", None: "undecided"}

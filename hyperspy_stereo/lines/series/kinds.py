@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
-from hyperspy_stereo.provenance import stereo_entry
+from hyperspy_stereo.records.provenance import stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

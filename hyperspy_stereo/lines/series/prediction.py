@@ -9,7 +9,7 @@ from dataclasses import dataclass, fields, replace
 import numpy as np
 
 from hyperspy_stereo.lines.series.agreement import VERDICTS
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 CHECK = "The check by prediction"  # begins a warning
 MIN_IMAGES = 3  # two give the depths, and the third tests them

@@ -12,7 +12,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.particles.detection.ground import noise_level
 from hyperspy_stereo.particles.profile import CONTOUR_POINTS, Detections, ParticleShape
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 RING_PX = 6  # width of the surroundings from which a particle's background is taken
 RIM_PX = 2.5  # by which an outline may move to an edge

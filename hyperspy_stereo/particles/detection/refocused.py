@@ -32,7 +32,7 @@ from hyperspy_stereo.particles.profile import (
     profile_table,
     template,
 )
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 
 MIN_VIEWS = 3  # two views cannot tell a particle from the crossing of two others
 MIN_RADIUS_PX = 1.1

@@ -18,7 +18,7 @@ from hyperspy_stereo.particles.detection import ground, texture
 from hyperspy_stereo.particles.detection.spots import peaks, strongest
 from hyperspy_stereo.particles.fit import Cameras, Prior, fit_particles, one_view, own_sigma
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, matched_filter, profile_table
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
 )
 

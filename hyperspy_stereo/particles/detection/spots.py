@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from numpy.typing import NDArray
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 
 
 def peaks(response: NDArray, level: float) -> tuple[NDArray[np.int64], NDArray]:

@@ -9,8 +9,8 @@ from hyperspy_stereo.lines.density import is_of_scans, visible_fraction_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.summaries import html_table
-from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.records.summaries import html_table
+from hyperspy_stereo.records.warning_classes import warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

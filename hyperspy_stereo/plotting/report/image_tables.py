@@ -11,7 +11,7 @@ import pandas as pd
 
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import series_of, series_record
-from hyperspy_stereo.summaries import is_judged
+from hyperspy_stereo.records.summaries import is_judged
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

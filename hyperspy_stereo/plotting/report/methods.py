@@ -11,7 +11,6 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
@@ -22,9 +21,10 @@ from hyperspy_stereo.plotting.report.series_methods import (
     describe_decisions,
     describe_series,
 )
-from hyperspy_stereo.provenance import is_from_light_field
-from hyperspy_stereo.summaries import describe_explained
-from hyperspy_stereo.warning_classes import doubts_in_record
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.provenance import is_from_light_field
+from hyperspy_stereo.records.summaries import describe_explained
+from hyperspy_stereo.records.warning_classes import doubts_in_record
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",

@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
 from hyperspy_stereo.lines.series.verdicts import overruled
-from hyperspy_stereo.summaries import format_explained
+from hyperspy_stereo.records.summaries import format_explained
 
 
 def describe_series(stereo: dict[str, Any]) -> list[str]:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.direct_reading import FrameFile, untouched_file
-from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from scipy import linalg, ndimage
 from scipy.spatial.distance import cdist
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.scan.cleaning.camera import Camera
 
 if TYPE_CHECKING:

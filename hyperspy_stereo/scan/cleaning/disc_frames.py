@@ -10,8 +10,9 @@ import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.cluster import computed
 from hyperspy_stereo.image.sampling import shifted_linearly
+from hyperspy_stereo.runtime.cluster import computed
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.bands.over_scan import Cells
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks, part_of
 from hyperspy_stereo.scan.cleaning.detector_faults import beyond_repair
@@ -39,7 +40,6 @@ from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.kernels import Runs
 from hyperspy_stereo.scan.light_field import USED_RADIUS
 from hyperspy_stereo.scan.projection import finished_views, placed_masks
-from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled, compiled_part
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 from hyperspy_stereo.scan.kernels import native
 
 FAST_SUMS = {"reassoc", "contract", "nsz"}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.cluster import computed
+from hyperspy_stereo.runtime.cluster import computed
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks
 from hyperspy_stereo.scan.cleaning.frame_kernels import bin_frames, count_above, mend_spikes
 from hyperspy_stereo.scan.direct_reading import FrameFile, frame_batches

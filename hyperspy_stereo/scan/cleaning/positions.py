@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import numpy as np
 
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import scan_faults
 from hyperspy_stereo.scan.cleaning.current import dose
 from hyperspy_stereo.scan.cleaning.current.hum import find_hum
 from hyperspy_stereo.scan.cleaning.record import Cleaning
 from hyperspy_stereo.scan.cleaning.survey import Survey
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 SCATTERING_RADIUS = 1.1  # disc radii
 SWITCH_OFF = "calibrate_disc(clean=False) leaves the data as they are."

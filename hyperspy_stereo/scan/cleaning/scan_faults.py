@@ -10,7 +10,7 @@ from functools import partial
 import numpy as np
 from scipy import fft, ndimage, optimize
 
-from hyperspy_stereo.threads import in_threads, thread_count
+from hyperspy_stereo.runtime.threads import in_threads, thread_count
 
 MIN_SIDE = 16  # positions; smaller scans are not judged
 MAD_TO_STD = 1.4826

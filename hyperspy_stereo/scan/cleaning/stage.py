@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
@@ -25,7 +26,6 @@ from hyperspy_stereo.scan.dead_pixels import (
 from hyperspy_stereo.scan.descan import ScanParts, mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
 from hyperspy_stereo.scan.fringes.finding import find_fringes, warn_of_fringes
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from dask.array import Array

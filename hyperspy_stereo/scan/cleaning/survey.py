@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.cluster import computed
+from hyperspy_stereo.runtime.cluster import computed
 from hyperspy_stereo.scan.cleaning.blocks import BLOCKS_PER_SIDE, Area, block_edges, map_blocks
 from hyperspy_stereo.scan.cleaning.frame_kernels import add_excess, survey_frames
 from hyperspy_stereo.scan.cleaning.frame_reader import (

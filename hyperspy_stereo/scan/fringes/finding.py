@@ -8,6 +8,8 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
 from hyperspy_stereo.scan.bands.in_pattern import find_bands
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii
@@ -17,8 +19,6 @@ from hyperspy_stereo.scan.dead_pixels import lost_frames
 from hyperspy_stereo.scan.fringes.carrier import SLOW_SIGMA_PX, find_carrier
 from hyperspy_stereo.scan.fringes.evidence import Evidence, measure_evidence
 from hyperspy_stereo.scan.fringes.separation import fringes_of_wave, separate_fringes, tiles_of
-from hyperspy_stereo.threads import in_threads, one_blas_thread
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 MIN_SIDE = 24  # positions; in a smaller scan the specimen fits any wave
 MIN_STEP_NM = 0.25  # with finer steps, the lattice is what a scan is meant to show

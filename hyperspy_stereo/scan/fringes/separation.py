@@ -9,9 +9,9 @@ from __future__ import annotations
 import numpy as np
 from scipy import fft, ndimage
 
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.cleaning.blocks import Area
 from hyperspy_stereo.scan.fringes.carrier import blur_tile, find_carrier
-from hyperspy_stereo.threads import in_threads
 
 TILE_PX = 32
 # Of the carriers in a tile, once the scan is known to have fringes. The first is that of g. Another

@@ -16,6 +16,7 @@ import numpy as np
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG, MAX_TWIST_DEG, tilt_and_twist
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.indexing.fit import Fit
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.pattern import Background
@@ -38,7 +39,6 @@ from hyperspy_stereo.scan.indexing.solution import (
     judge_rivals,
     significance,
 )
-from hyperspy_stereo.threads import in_threads
 
 HOLDER_TOLERANCE_DEG = 3.5  # of the tilt between two scans, with backlash and bending
 # By these a faint band may lie elsewhere than it was found: one edge may pass for its middle.

@@ -13,10 +13,10 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.crystal.bloch_waves import STRAINS, THICKNESS_NM
 from hyperspy_stereo.crystal.reflectors import MAX_LENGTH, Reflectors
 from hyperspy_stereo.crystal.symmetry import proper_rotations
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
 

@@ -11,6 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.reflectors import Reflectors
 from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.fit import Fit, cauchy_losses, fit_orientation
 from hyperspy_stereo.scan.indexing.hints import Hints
@@ -21,7 +22,6 @@ from hyperspy_stereo.scan.indexing.search import (
     is_usual_scale,
     search_along_band,
 )
-from hyperspy_stereo.threads import in_threads
 
 Oriented = TypeVar("Oriented", Candidate, Fit)
 

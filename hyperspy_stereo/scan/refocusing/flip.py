@@ -10,13 +10,13 @@ from __future__ import annotations
 import numpy as np
 from scipy import fft, ndimage
 
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.light_field import light_field_masks
 from hyperspy_stereo.scan.parallax import BLUR_PX, contrast_of_views, part_with_most_contrast
 from hyperspy_stereo.scan.projection import project
-from hyperspy_stereo.threads import in_threads
 
 DEPTH_OFFSETS_PX = (-1.2, 0.0, 1.2)  # at the rim: the two faces of a usual foil, and its middle
 MIN_ROW_DISTANCE = 0.3  # disc radii; nearer rows share electrons, and hardly move

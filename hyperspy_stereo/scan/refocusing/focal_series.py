@@ -9,8 +9,8 @@ from __future__ import annotations
 import numpy as np
 from scipy import fft
 
-from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.threads import in_threads
 
 MAX_DEPTH_PX = 40.0
 # Frequencies in cycles per px up to which sharpness is judged, and the steps of depth that suit.

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import fft, ndimage
 
+from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
 from hyperspy_stereo.scan.light_field import N_ROWS
-from hyperspy_stereo.threads import in_threads, one_blas_thread
 
 MAX_DEFOCUS_PX, MAX_SPHERICAL_PX = 40.0, 20.0
 DEFOCUS_STEP_PX, SPHERICAL_STEP_PX = 0.5, 1.5  # of the search

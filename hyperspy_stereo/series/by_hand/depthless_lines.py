@@ -8,17 +8,17 @@ from dataclasses import replace
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.engines.multiview.planar.following import Follower
+from hyperspy_stereo.engines.multiview.polylines import interpolate_along, resample
+from hyperspy_stereo.engines.multiview.result.assembly import judge_on_images, project_points
+from hyperspy_stereo.engines.multiview.result.of_tracks import SIGMA_PER_THICKNESS, follow_in_foil
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, PosedImages
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
-from hyperspy_stereo.multiview.planar.following import Follower
-from hyperspy_stereo.multiview.polylines import interpolate_along, resample
-from hyperspy_stereo.multiview.result.assembly import judge_on_images, project_points
-from hyperspy_stereo.multiview.result.of_tracks import SIGMA_PER_THICKNESS, follow_in_foil
-from hyperspy_stereo.multiview.result.posed_images import PosedImage, PosedImages
-from hyperspy_stereo.multiview.views.line_view import LineView
-from hyperspy_stereo.multiview.visibility.extinctions import weigh_extinctions
 
 
 def restore_follower(network: DislocationNetwork) -> Follower:

@@ -6,7 +6,7 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.nodes import likeliest_vectors

@@ -13,22 +13,31 @@ from typing import NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.engines.joint_fit.joint.arms import LOOSE, Arm, resample
+from hyperspy_stereo.engines.joint_fit.joint.evidence import Evidence
+from hyperspy_stereo.engines.joint_fit.joint.start import suggest_vector
+from hyperspy_stereo.engines.joint_fit.joint.state import JointState, Simulation
+from hyperspy_stereo.engines.joint_fit.joint_search import JointSearch
+from hyperspy_stereo.engines.joint_fit.moves.ends import settle_arm
+from hyperspy_stereo.engines.joint_fit.moves.geometry import fit_courses
+from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.engines.joint_fit.result.image_calibration import image_calibration
+from hyperspy_stereo.engines.joint_fit.result.probabilities import vector_probabilities
+from hyperspy_stereo.engines.joint_fit.result.segments import Segment, find_given
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit, posed_images_of
+from hyperspy_stereo.engines.joint_fit.topology.fixed_nodes import choose_vectors
+from hyperspy_stereo.engines.light_field.by_hand.junctions import with_end_at
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.engines.multiview.reconstruction import refit_lines
+from hyperspy_stereo.engines.multiview.result.of_geometry import (
+    assemble_on_images,
+    list_named_segments,
+)
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage
+from hyperspy_stereo.engines.multiview.visibility.judging import CLEAR_LOG_ODDS
+from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors
+from hyperspy_stereo.engines.refinement.result import match_of_fit
 from hyperspy_stereo.geometry.polyline import loop_diameter
-from hyperspy_stereo.joint_fit.joint.arms import LOOSE, Arm, resample
-from hyperspy_stereo.joint_fit.joint.evidence import Evidence
-from hyperspy_stereo.joint_fit.joint.start import suggest_vector
-from hyperspy_stereo.joint_fit.joint.state import JointState, Simulation
-from hyperspy_stereo.joint_fit.joint_search import JointSearch
-from hyperspy_stereo.joint_fit.moves.ends import settle_arm
-from hyperspy_stereo.joint_fit.moves.geometry import fit_courses
-from hyperspy_stereo.joint_fit.result.assembly import assemble_network
-from hyperspy_stereo.joint_fit.result.image_calibration import image_calibration
-from hyperspy_stereo.joint_fit.result.probabilities import vector_probabilities
-from hyperspy_stereo.joint_fit.result.segments import Segment, find_given
-from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit, posed_images_of
-from hyperspy_stereo.joint_fit.topology.fixed_nodes import choose_vectors
-from hyperspy_stereo.light_field.by_hand.junctions import with_end_at
-from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -45,16 +54,10 @@ from hyperspy_stereo.lines.series.verdicts import (
     measured_verdicts,
     verdicts_by_hand,
 )
-from hyperspy_stereo.multiview.reconstruction import refit_lines
-from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
-from hyperspy_stereo.multiview.result.posed_images import PosedImage
-from hyperspy_stereo.multiview.visibility.judging import CLEAR_LOG_ODDS
-from hyperspy_stereo.multiview.visibility.naming import name_vectors
-from hyperspy_stereo.progress import counted
-from hyperspy_stereo.refinement.result import match_of_fit
+from hyperspy_stereo.runtime.progress import counted
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
 from hyperspy_stereo.solvers import skip_if_solver_fails
-from hyperspy_stereo.threads import one_blas_thread
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
 MAX_EXTENSION_NM = 6.0  # of an end towards a face; more would restore what the user has cut off

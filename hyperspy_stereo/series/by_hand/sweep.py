@@ -14,8 +14,8 @@ import numpy as np
 from scipy import ndimage
 from scipy.special import expit
 
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.series.record import choose_recordings
 
 BINS_PER_FOIL, BIN_LIMITS_PX = 22, (1.0, 2.5)

@@ -9,15 +9,15 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.doubts import Doubt, doubt_of
-from hyperspy_stereo.joint_fit.result.open_ends import mark_open_ends
+from hyperspy_stereo.engines.joint_fit.result.open_ends import mark_open_ends
+from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
+from hyperspy_stereo.engines.refinement.curves import unit
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
-from hyperspy_stereo.multiview.result.open_ends import is_unbalanced
-from hyperspy_stereo.refinement.curves import unit
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     WarningLog,
     set_warnings,

@@ -11,21 +11,29 @@ import numpy as np
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.joint_fit.images.area import Area
-from hyperspy_stereo.joint_fit.images.fitting import ImageFit, UnexplainedError, mean_explained
-from hyperspy_stereo.joint_fit.images.quality import measure_confirmation, measure_coverage
-from hyperspy_stereo.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
-from hyperspy_stereo.joint_fit.result.assembly import assemble_network
-from hyperspy_stereo.joint_fit.result.image_calibration import ImageCalibration, image_calibration
-from hyperspy_stereo.joint_fit.result.segments import Segment, list_segments
-from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit
+from hyperspy_stereo.engines.joint_fit.images.area import Area
+from hyperspy_stereo.engines.joint_fit.images.fitting import (
+    ImageFit,
+    UnexplainedError,
+    mean_explained,
+)
+from hyperspy_stereo.engines.joint_fit.images.quality import measure_confirmation, measure_coverage
+from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
+from hyperspy_stereo.engines.joint_fit.one_zone import warn_of_one_zone
+from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.engines.joint_fit.result.image_calibration import (
+    ImageCalibration,
+    image_calibration,
+)
+from hyperspy_stereo.engines.joint_fit.result.segments import Segment, list_segments
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.reconstruction import warn_of_placement
+from hyperspy_stereo.engines.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
+from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
+from hyperspy_stereo.engines.refinement.image_model import ImageModel
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.reconstruction import warn_of_placement
-from hyperspy_stereo.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
-from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.refinement.image_model import ImageModel
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
     note_microscope,
@@ -33,7 +41,6 @@ from hyperspy_stereo.series.micrographs.record import (
 )
 from hyperspy_stereo.series.reading.conditions import MIN_CONVERGENCE_MRAD
 from hyperspy_stereo.solvers import is_solver_failure
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 STAGES = ("Registering the faces", "Fitting the contrast")
 # Few vectors from images reach the threshold of scans, which would withhold many right ones.

@@ -11,24 +11,26 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
-from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.multiview.cameras import beam_directions
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.junctions.joining import join_lines
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.recorded import ImageSet
-from hyperspy_stereo.multiview.result.of_geometry import (
+from hyperspy_stereo.engines.joint_fit.one_zone import warn_of_one_zone
+from hyperspy_stereo.engines.multiview.cameras import beam_directions
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.junctions.joining import join_lines
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.recorded import ImageSet
+from hyperspy_stereo.engines.multiview.result.of_geometry import (
     add_prediction,
     network_of_geometry,
     pose_images,
 )
-from hyperspy_stereo.multiview.specimen.survey import Survey, read_views
-from hyperspy_stereo.multiview.validation import check_by_prediction, predict_folds
-from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
-from hyperspy_stereo.multiview.visibility.threading_lines import warn_of_threading_lines
-from hyperspy_stereo.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.engines.multiview.specimen.survey import Survey, read_views
+from hyperspy_stereo.engines.multiview.validation import check_by_prediction, predict_folds
+from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
+from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.threading_lines import warn_of_threading_lines
+from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
@@ -36,8 +38,6 @@ from hyperspy_stereo.series.micrographs.record import (
     select_images,
 )
 from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
-from hyperspy_stereo.threads import in_threads
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 STAGE = "Checking the lines"
 # Relative standard deviations. The thickness is the less certain, the fewer lines span the foil.

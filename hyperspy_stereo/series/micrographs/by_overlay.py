@@ -14,6 +14,24 @@ from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.notes.families import object_to_indices
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
+from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG, group_images
+from hyperspy_stereo.engines.multiview.planar.layout import detect_planar, lay_out_views
+from hyperspy_stereo.engines.multiview.reconstruction import STAGES
+from hyperspy_stereo.engines.multiview.recorded import ImageSet
+from hyperspy_stereo.engines.multiview.result.of_geometry import (
+    assemble_on_images,
+    drop_unseen_lines,
+    make_template,
+    pose_images,
+)
+from hyperspy_stereo.engines.multiview.result.of_survey import place_findings
+from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_segments
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
+from hyperspy_stereo.engines.multiview.specimen.survey import read_views
+from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import (
@@ -25,29 +43,11 @@ from hyperspy_stereo.lines.series.verdicts import (
     group_reflections,
     line_verdicts,
 )
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.families import object_to_indices
-from hyperspy_stereo.multiview.notes.notes import Notes
-from hyperspy_stereo.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG, group_images
-from hyperspy_stereo.multiview.planar.layout import detect_planar, lay_out_views
-from hyperspy_stereo.multiview.reconstruction import STAGES
-from hyperspy_stereo.multiview.recorded import ImageSet
-from hyperspy_stereo.multiview.result.of_geometry import (
-    assemble_on_images,
-    drop_unseen_lines,
-    make_template,
-    pose_images,
-)
-from hyperspy_stereo.multiview.result.of_survey import place_findings
-from hyperspy_stereo.multiview.result.of_tracks import list_depthless_segments
-from hyperspy_stereo.multiview.result.posed_images import PosedImages
-from hyperspy_stereo.multiview.specimen.survey import read_views
-from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.progress import stages
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
 from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 MIN_PROBABILITY = 0.75  # of a vector that is given, by default
 ADVISED_TILT_DEG = 15

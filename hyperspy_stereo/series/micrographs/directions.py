@@ -11,22 +11,26 @@ import numpy as np
 
 from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.multiview.notes import readings
-from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes, orient_by_patterns
-from hyperspy_stereo.multiview.notes.holder import Axis, axis_difference
-from hyperspy_stereo.multiview.notes.mistakes import MisfitError, holder_argument
-from hyperspy_stereo.multiview.notes.notes import TYPED_AXIS_SIGMA_DEG, Notes
-from hyperspy_stereo.multiview.notes.orienting import (
+from hyperspy_stereo.engines.multiview.notes import readings
+from hyperspy_stereo.engines.multiview.notes.from_patterns import IndexedNotes, orient_by_patterns
+from hyperspy_stereo.engines.multiview.notes.holder import Axis, axis_difference
+from hyperspy_stereo.engines.multiview.notes.mistakes import MisfitError, holder_argument
+from hyperspy_stereo.engines.multiview.notes.notes import TYPED_AXIS_SIGMA_DEG, Notes
+from hyperspy_stereo.engines.multiview.notes.orienting import (
     Orientations,
     group_images,
     orient_images,
     refuse_without_parallax,
 )
-from hyperspy_stereo.multiview.posing.axis import AxisFit, choose_holder_axis, fit_holder_axis
-from hyperspy_stereo.multiview.reconstruction import DetectedViews
-from hyperspy_stereo.multiview.recorded import ImageSet
+from hyperspy_stereo.engines.multiview.posing.axis import (
+    AxisFit,
+    choose_holder_axis,
+    fit_holder_axis,
+)
+from hyperspy_stereo.engines.multiview.reconstruction import DetectedViews
+from hyperspy_stereo.engines.multiview.recorded import ImageSet
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MAX_ROTATION_SIGMAS = 2.5  # of the two axes, within which a typed rotation is kept
 MAX_AXES_BY_ARROWS = 4  # with more, the arrows allow a whole range

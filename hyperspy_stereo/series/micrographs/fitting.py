@@ -13,22 +13,24 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.images import fitting
-from hyperspy_stereo.joint_fit.images.area import Area, Optics, RegionError
-from hyperspy_stereo.joint_fit.images.detecting import Detection, detect_area
-from hyperspy_stereo.joint_fit.images.registering import Registration, register_images
+from hyperspy_stereo.engines.joint_fit.images import fitting
+from hyperspy_stereo.engines.joint_fit.images.area import Area, Optics, RegionError
+from hyperspy_stereo.engines.joint_fit.images.detecting import Detection, detect_area
+from hyperspy_stereo.engines.joint_fit.images.registering import Registration, register_images
+from hyperspy_stereo.engines.multiview import reconstruction
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.preparing import binning_for
+from hyperspy_stereo.engines.multiview.reconstruction import detect_series, reconstruct_geometry
+from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.multiview import reconstruction
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.notes import Notes
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.preparing import binning_for
-from hyperspy_stereo.multiview.reconstruction import detect_series, reconstruct_geometry
-from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
-from hyperspy_stereo.progress import stages
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.micrographs import by_contrast, by_geometry, by_overlay
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
@@ -37,8 +39,6 @@ from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
 from hyperspy_stereo.series.request import OperatorNotes, Options
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 # Up to these sizes the contrast fit takes a few minutes, and runs by default.
 MAX_REFINED_AREA_NM2 = 560.0**2

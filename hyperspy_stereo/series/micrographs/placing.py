@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.reconstruction import PlacementError, reconstruct_geometry
+from hyperspy_stereo.engines.multiview.validation import measure_axis_error
 from hyperspy_stereo.lines.series.prediction import MAX_AXIS_ERROR_DEG
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
-from hyperspy_stereo.multiview.validation import measure_axis_error
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder, Directions
 from hyperspy_stereo.series.remarks import Remarks
 

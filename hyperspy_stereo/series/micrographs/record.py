@@ -11,10 +11,10 @@ from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.joint_fit.inputs import reflection_label
+from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
+from hyperspy_stereo.engines.multiview.recorded import ImageSet
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.multiview.recorded import ImageSet
 
 # The entries with a value for each image. Those of the notes move if two files were exchanged.
 OF_IMAGES = (

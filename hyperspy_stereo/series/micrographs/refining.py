@@ -9,28 +9,28 @@ import numpy as np
 from scipy import linalg
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.doubts import reword
+from hyperspy_stereo.engines.joint_fit.images import fitting
+from hyperspy_stereo.engines.joint_fit.images.area import Area, Optics
+from hyperspy_stereo.engines.joint_fit.images.detecting import detect_area
+from hyperspy_stereo.engines.joint_fit.images.registering import Registration, register_images
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
+from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
+from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.joint_fit.images import fitting
-from hyperspy_stereo.joint_fit.images.area import Area, Optics
-from hyperspy_stereo.joint_fit.images.detecting import detect_area
-from hyperspy_stereo.joint_fit.images.registering import Registration, register_images
-from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_record
-from hyperspy_stereo.multiview.notes.orienting import Orientations
-from hyperspy_stereo.multiview.result.posed_images import PosedImages
-from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY
-from hyperspy_stereo.progress import stages
+from hyperspy_stereo.records.doubts import reword
+from hyperspy_stereo.records.warning_classes import WarningLog, set_warnings, warnings_of
+from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs import by_contrast
 from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.region import MIN_REGION_PX, roi_contains
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import WarningLog, set_warnings, warnings_of
 
 # Entries of the record that the fit ends.
 OF_GEOMETRY = (

@@ -11,6 +11,14 @@ import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.engines.multiview.geometry import Geometry
+from hyperspy_stereo.engines.multiview.result.of_tracks import follow_in_foil
+from hyperspy_stereo.engines.multiview.specimen.habits import Habits
+from hyperspy_stereo.engines.multiview.specimen.survey import (
+    Survey,
+    list_fault_normals,
+    survey_views,
+)
 from hyperspy_stereo.lines.detection.features import Features
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.findings import (
@@ -20,15 +28,7 @@ from hyperspy_stereo.lines.series.findings import (
     measure_fraction_aside,
     measure_set_aside,
 )
-from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.result.of_tracks import follow_in_foil
-from hyperspy_stereo.multiview.specimen.habits import Habits
-from hyperspy_stereo.multiview.specimen.survey import (
-    Survey,
-    list_fault_normals,
-    survey_views,
-)
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
 HOW_TO_SEE = (

@@ -14,16 +14,16 @@ from hyperspy_stereo.crystallography.likelihood import (
     DETECTED_FRACTIONS,
     Sighting,
 )
-from hyperspy_stereo.geometry.affine import apply_affine
-from hyperspy_stereo.joint_fit.placing import Reflection
-from hyperspy_stereo.joint_fit.registration import SAME_LINE, smooth_tangents
-from hyperspy_stereo.lines.record.source_images import LEVELS
-from hyperspy_stereo.lines.summary import agreement_of_halves
-from hyperspy_stereo.multiview.visibility.profiles import (
+from hyperspy_stereo.engines.joint_fit.placing import Reflection
+from hyperspy_stereo.engines.joint_fit.registration import SAME_LINE, smooth_tangents
+from hyperspy_stereo.engines.multiview.visibility.profiles import (
     measure_amplitude,
     sample_profiles,
     subtract_background,
 )
+from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.lines.record.source_images import LEVELS
+from hyperspy_stereo.lines.summary import agreement_of_halves
 
 SEARCH = 1.6  # lateral tolerances to either side of where a line is expected
 CLEARANCE = 3.0  # lateral tolerances from other lines, whose contrast would be taken for its own

@@ -8,8 +8,8 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystallography.likelihood import Candidate
-from hyperspy_stereo.joint_fit.placing import Reflection
-from hyperspy_stereo.joint_fit.registration import SAME_LINE, smooth_tangents
+from hyperspy_stereo.engines.joint_fit.placing import Reflection
+from hyperspy_stereo.engines.joint_fit.registration import SAME_LINE, smooth_tangents
 
 MIN_COSINE = 0.8  # between a path and a fitted line that is taken for it
 FULL_COVERAGE = 0.5  # fraction of a path that a fitted line must follow to count in full

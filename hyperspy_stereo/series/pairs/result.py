@@ -26,20 +26,24 @@ from hyperspy_stereo.crystallography.likelihood import (
     visibility_likelihood,
 )
 from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton, find_skeleton
+from hyperspy_stereo.engines.joint_fit.inputs import (
+    checked_inputs,
+    checked_shifts,
+    reflection_label,
+)
+from hyperspy_stereo.engines.joint_fit.merging import merge_lines
+from hyperspy_stereo.engines.joint_fit.placing import Origin, Reflection, common_lateral, registered
+from hyperspy_stereo.engines.joint_fit.registration import smooth_tangents
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.joint_fit.inputs import checked_inputs, checked_shifts, reflection_label
-from hyperspy_stereo.joint_fit.merging import merge_lines
-from hyperspy_stereo.joint_fit.placing import Origin, Reflection, common_lateral, registered
-from hyperspy_stereo.joint_fit.registration import smooth_tangents
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.series.pairs.contrast import ContrastGauge, compare_sightings
-from hyperspy_stereo.series.pairs.fitted import FittedContrast
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     WarningLog,
     set_warnings,
     warnings_of,
 )
+from hyperspy_stereo.series.pairs.contrast import ContrastGauge, compare_sightings
+from hyperspy_stereo.series.pairs.fitted import FittedContrast
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

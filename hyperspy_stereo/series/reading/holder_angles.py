@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.engines.multiview.notes.notes import one_per_image
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.multiview.notes.notes import one_per_image
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, read_stage, read_stages
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -11,17 +11,19 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
+from hyperspy_stereo.engines.multiview import preparing
+from hyperspy_stereo.engines.multiview.notes.notes import Notes, list_missing, one_per_image
+from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
+from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.image.tiles import unbinned
 from hyperspy_stereo.lines.detection.drawings import find_drawings
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
-from hyperspy_stereo.multiview import preparing
-from hyperspy_stereo.multiview.notes.notes import Notes, list_missing, one_per_image
-from hyperspy_stereo.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
-from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.reading import conditions, modes
 from hyperspy_stereo.series.reading.holder_angles import HolderAngles, complete_holder_angles
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
@@ -46,8 +48,6 @@ from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, r
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.threads import in_threads
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

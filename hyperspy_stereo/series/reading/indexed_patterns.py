@@ -19,19 +19,20 @@ from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
-from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes
-from hyperspy_stereo.multiview.notes.notes import checked_holder_angles, one_per_image
-from hyperspy_stereo.multiview.patterns.corrections import mark_spots, read_corrections
-from hyperspy_stereo.multiview.patterns.indexing import (
+from hyperspy_stereo.engines.multiview.notes.from_patterns import IndexedNotes
+from hyperspy_stereo.engines.multiview.notes.notes import checked_holder_angles, one_per_image
+from hyperspy_stereo.engines.multiview.patterns.corrections import mark_spots, read_corrections
+from hyperspy_stereo.engines.multiview.patterns.indexing import (
     PatternIndexing,
     index_pattern_set,
     update_indexing,
 )
-from hyperspy_stereo.multiview.patterns.panels import list_panels
-from hyperspy_stereo.multiview.patterns.recorded import PatternSet
+from hyperspy_stereo.engines.multiview.patterns.panels import list_panels
+from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet
+from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
 from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
@@ -39,7 +40,6 @@ from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_tabl
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from pathlib import Path

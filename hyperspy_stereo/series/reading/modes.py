@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
@@ -18,11 +19,10 @@ from hyperspy_stereo.lines.detection.polarity import (
     combine_polarities,
     find_polarity,
 )
-from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.reading.tags import read_illumination
-from hyperspy_stereo.threads import in_threads
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -11,14 +11,14 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.engines.multiview.overlay.marks import MIN_MARKS, Marks
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.files.kinds import FileKind
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.series.names import prefix_refusals
-from hyperspy_stereo.multiview.overlay.marks import MIN_MARKS, Marks
-from hyperspy_stereo.multiview.recorded import RecordedImage
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 FILE_NAME = "points.json"
 FORMAT = "hyperspy_stereo corresponding points"

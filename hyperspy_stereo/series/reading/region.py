@@ -10,16 +10,16 @@ import numpy as np
 from hyperspy import roi as rois
 from skimage.measure import points_in_poly
 
+from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
+from hyperspy_stereo.engines.multiview.views.detecting import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.multiview.preparing import binning_for, fine_binning_for
-from hyperspy_stereo.multiview.views.detecting import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.pixels import image_axes
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.multiview.recorded import RecordedImage
+    from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 
 MIN_REGION_PX = 16**2  # pixels, binned as for the contrast fit
 MAX_SIDE_PX = 8192

@@ -17,13 +17,13 @@ from scipy.signal import correlate
 from skimage.filters import difference_of_gaussians
 from skimage.transform import rescale
 
+from hyperspy_stereo.engines.multiview.preparing import bin_and_mask, binned
+from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.multiview.preparing import bin_and_mask, binned
-from hyperspy_stereo.multiview.recorded import RecordedImage
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.tags import NOTED_IMAGE_ROTATION, read_scan_rotation
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

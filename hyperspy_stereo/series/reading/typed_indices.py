@@ -13,11 +13,11 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.multiview.notes.notes import Notes
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.cells import plain_text, read_indices
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MIN_RUN_TOGETHER = 100  # a number from which its digits are indices that lack their commas
 EXAMPLES = "tuples such as (1, -1, 1), or texts such as '1-11' and '1 -1 1'"

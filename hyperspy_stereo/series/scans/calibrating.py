@@ -13,8 +13,9 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG, MAX_TWIST_DEG, Option, index_alike
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.camera import OwnCamera, Setup
+from hyperspy_stereo.engines.joint_fit.camera import OwnCamera, Setup
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, withdraw_warnings
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
@@ -24,7 +25,6 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
 from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.warning_classes import CalibrationWarning, withdraw_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo

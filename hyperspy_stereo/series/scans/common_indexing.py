@@ -12,13 +12,13 @@ import numpy as np
 
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG
 from hyperspy_stereo.crystal.strong_reflections import is_faint
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import MAX_OFF_BAND_DEG, band_reflection
 from hyperspy_stereo.scan.indexing.in_grain import Grain, index_as_one_grain
 from hyperspy_stereo.series.reading.holder_angles import complete_holder_angles
 from hyperspy_stereo.series.scans.calibrating import Member
 from hyperspy_stereo.signals.steps.rollback import Snapshot
 from hyperspy_stereo.signals.steps.tilting.stage import angle_between
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 
 def read_holder_tilts(scans: Sequence[Any], names: Sequence[str], typed: Any) -> np.ndarray:

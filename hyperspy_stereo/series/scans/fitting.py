@@ -9,15 +9,17 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.one_zone import warn_of_one_zone
-from hyperspy_stereo.joint_fit.placing import NoOverlapError
-from hyperspy_stereo.joint_fit.result.estimates import warn_if_poor
-from hyperspy_stereo.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
+from hyperspy_stereo.engines.joint_fit.one_zone import warn_of_one_zone
+from hyperspy_stereo.engines.joint_fit.placing import NoOverlapError
+from hyperspy_stereo.engines.joint_fit.result.estimates import warn_if_poor
+from hyperspy_stereo.engines.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.progress import Stages, stages
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.progress import Stages, stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.request import OperatorNotes, Options, name_image_arguments
 from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
@@ -27,8 +29,6 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -12,37 +12,37 @@ from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.engines.joint_fit.adjustment import adjust_poses
+from hyperspy_stereo.engines.joint_fit.camera_check import ROTATION_SIGMA_DEG
+from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
+from hyperspy_stereo.engines.joint_fit.joint.evidence import Evidence
+from hyperspy_stereo.engines.joint_fit.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
+from hyperspy_stereo.engines.joint_fit.joint.start import mean_faces, start_state
+from hyperspy_stereo.engines.joint_fit.joint.state import JointState
+from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.joint_search import ENTRANCE, EXIT, NO_FACE, JointSearch
+from hyperspy_stereo.engines.joint_fit.matching import Copies
+from hyperspy_stereo.engines.joint_fit.moves.face_texture import TextureFit, fit_face_texture
+from hyperspy_stereo.engines.joint_fit.placing import Origin, Reflection, common_lateral, registered
+from hyperspy_stereo.engines.joint_fit.registration import Pose
+from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
+from hyperspy_stereo.engines.joint_fit.result.estimates import estimate_quality, estimate_thickness
+from hyperspy_stereo.engines.joint_fit.result.segments import Segment, list_segments
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
+from hyperspy_stereo.engines.joint_fit.result.tilt_check import measure_agreement
+from hyperspy_stereo.engines.joint_fit.small_loops import set_loops_aside
+from hyperspy_stereo.engines.light_field.calibration import Calibration
+from hyperspy_stereo.engines.refinement.lines import Line
+from hyperspy_stereo.engines.refinement.misfit import Measurement
+from hyperspy_stereo.engines.refinement.result import POOR_MATCH
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.fingerprint import image_fingerprint
-from hyperspy_stereo.joint_fit.adjustment import adjust_poses
-from hyperspy_stereo.joint_fit.camera_check import ROTATION_SIGMA_DEG
-from hyperspy_stereo.joint_fit.inputs import reflection_label
-from hyperspy_stereo.joint_fit.joint.evidence import Evidence
-from hyperspy_stereo.joint_fit.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
-from hyperspy_stereo.joint_fit.joint.start import mean_faces, start_state
-from hyperspy_stereo.joint_fit.joint.state import JointState
-from hyperspy_stereo.joint_fit.joint.vector_set import VectorSet
-from hyperspy_stereo.joint_fit.joint_search import ENTRANCE, EXIT, NO_FACE, JointSearch
-from hyperspy_stereo.joint_fit.matching import Copies
-from hyperspy_stereo.joint_fit.moves.face_texture import TextureFit, fit_face_texture
-from hyperspy_stereo.joint_fit.placing import Origin, Reflection, common_lateral, registered
-from hyperspy_stereo.joint_fit.registration import Pose
-from hyperspy_stereo.joint_fit.result.assembly import assemble_network
-from hyperspy_stereo.joint_fit.result.estimates import estimate_quality, estimate_thickness
-from hyperspy_stereo.joint_fit.result.segments import Segment, list_segments
-from hyperspy_stereo.joint_fit.result.stored_fit import StoredFit
-from hyperspy_stereo.joint_fit.result.tilt_check import measure_agreement
-from hyperspy_stereo.joint_fit.small_loops import set_loops_aside
-from hyperspy_stereo.light_field.calibration import Calibration
 from hyperspy_stereo.lines.orientation_frames import in_views
-from hyperspy_stereo.progress import counted, stages, watched_by
-from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
-from hyperspy_stereo.refinement.lines import Line
-from hyperspy_stereo.refinement.misfit import Measurement
-from hyperspy_stereo.refinement.result import POOR_MATCH
+from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.progress import counted, stages, watched_by
+from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
 from hyperspy_stereo.series.scans.scan_start import ScanStart, refine_start
 from hyperspy_stereo.solvers import skip_if_solver_fails
-from hyperspy_stereo.threads import in_threads, one_blas_thread
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.lines import Line
+from hyperspy_stereo.engines.refinement.model import Model
+from hyperspy_stereo.engines.refinement.moves.foil_fit import with_centred_band
+from hyperspy_stereo.engines.refinement.result import refine_lines
+from hyperspy_stereo.engines.refinement.search import Search
+from hyperspy_stereo.engines.refinement.vectors import Vectors
+from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.lines import Line
-from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.moves.foil_fit import with_centred_band
-from hyperspy_stereo.refinement.result import refine_lines
-from hyperspy_stereo.refinement.search import Search
-from hyperspy_stereo.refinement.vectors import Vectors
-from hyperspy_stereo.refinement.views import scan_positions
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import band_views, light_field, refining
 from hyperspy_stereo.signals.steps.reading import ScanReading
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.light_field.scan_cores import ScanCores
+    from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack

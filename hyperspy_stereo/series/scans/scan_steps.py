@@ -16,12 +16,12 @@ from dask.callbacks import Callback
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.text import crystal_text
 from hyperspy_stereo.image.fingerprint import digest_of
-from hyperspy_stereo.progress import Stages, stages, watched_by
+from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.progress import Stages, stages, watched_by
+from hyperspy_stereo.runtime.threads import counted_as, shared_threads, thread_count
 from hyperspy_stereo.scan.source_files import file_stamps
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.threads import counted_as, shared_threads, thread_count
-from hyperspy_stereo.warning_classes import defer_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo

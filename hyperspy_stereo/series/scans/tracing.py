@@ -10,18 +10,18 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.camera import Setup, guess_setup
-from hyperspy_stereo.joint_fit.camera_check import TracedScan, check_setup
-from hyperspy_stereo.joint_fit.registration import Curves, Pose
-from hyperspy_stereo.progress import Stages
+from hyperspy_stereo.engines.joint_fit.camera import Setup, guess_setup
+from hyperspy_stereo.engines.joint_fit.camera_check import TracedScan, check_setup
+from hyperspy_stereo.engines.joint_fit.registration import Curves, Pose
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.progress import Stages
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import calibrating
 from hyperspy_stereo.series.scans.calibrating import Member
 from hyperspy_stereo.series.scans.joining import TracedMember
 from hyperspy_stereo.series.scans.scan_start import trace_scan
 from hyperspy_stereo.series.scans.scan_steps import Step, run_side_by_side
-from hyperspy_stereo.warning_classes import warnings_of
 
 STAGE = "Tracing the scans"
 MIN_TILT_DEG = 3.0  # between two scans under one reflection

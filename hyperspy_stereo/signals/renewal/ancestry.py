@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
 from hyperspy_stereo.scan.source_files import file_stamps, is_in_memory
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

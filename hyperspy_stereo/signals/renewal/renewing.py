@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog, doubts_in
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
@@ -22,7 +23,6 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.steps import calibrating
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog, doubts_in
 
 if TYPE_CHECKING:
     from hyperspy.misc.utils import DictionaryTreeBrowser

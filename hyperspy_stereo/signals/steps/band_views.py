@@ -9,21 +9,21 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
-from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.light_field.scan_cores import ScanCores
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.views import (
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.views import (
     BandViews,
     band_masks,
     merge_views,
     row_pitch_px,
     scan_positions,
 )
+from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.rectified import rectify_many
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -18,7 +19,6 @@ from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, sc
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -9,20 +9,20 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.engines.light_field import volume
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.features import Optics
+from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.engines.light_field.quality import Quality
+from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
+from hyperspy_stereo.engines.light_field.segments.focusing import Segments
+from hyperspy_stereo.engines.light_field.views import Views
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.legacy.focal_stack import rules
 from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
 from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
-from hyperspy_stereo.light_field import volume
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.features import Optics
-from hyperspy_stereo.light_field.line_net import LineNet, trained_network
-from hyperspy_stereo.light_field.quality import Quality
-from hyperspy_stereo.light_field.reconstruction import lines_from_cores
-from hyperspy_stereo.light_field.segments.focusing import Segments
-from hyperspy_stereo.light_field.views import Views
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of

@@ -9,6 +9,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, WarningLog
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.denoising import (
     MIN_POSITIONS,
@@ -18,7 +19,6 @@ from hyperspy_stereo.scan.cleaning.denoising import (
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.detecting import plain
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import Signal2D
 
-from hyperspy_stereo import cluster
 from hyperspy_stereo.image.burnt_in import data_strips, partners, picture_rows
 from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
@@ -20,15 +19,16 @@ from hyperspy_stereo.lines.detection.view_maps import (
     detect_view,
     measure_removed_fraction,
 )
+from hyperspy_stereo.records.warning_classes import (
+    ImageQualityWarning,
+)
+from hyperspy_stereo.runtime import cluster
+from hyperspy_stereo.runtime.threads import shared_threads
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
-from hyperspy_stereo.threads import shared_threads
-from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
-)
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -12,11 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
-from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.image.sampling import shifted_linearly
-from hyperspy_stereo.light_field.cores import (
+from hyperspy_stereo.engines.light_field.cores import (
     FAULT,
     MIN_FAULT_PROBABILITY,
     OTHER_GRAIN,
@@ -24,9 +20,14 @@ from hyperspy_stereo.light_field.cores import (
     CoreVolume,
     is_usable,
 )
+from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.image.sampling import shifted_linearly
 from hyperspy_stereo.lines.record import source_images
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.source_images import SourceImages, half_disc_views
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
@@ -41,13 +42,12 @@ from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_traced_flat
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.light_field.segments.focusing import Segments
-    from hyperspy_stereo.light_field.views import Views
+    from hyperspy_stereo.engines.light_field.segments.focusing import Segments
+    from hyperspy_stereo.engines.light_field.views import Views
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
@@ -72,7 +72,7 @@ def detect_cores(
 
     The volume is kept with the `scan`, if one is given, for the next step that has the same views.
     """
-    from hyperspy_stereo.light_field.views import Views
+    from hyperspy_stereo.engines.light_field.views import Views
     from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 
     if unknown := sorted(set(settings) - {"weights", "device"}):
@@ -117,8 +117,8 @@ def read_cores(
     scan: Signal2D | None = None,
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Return what `detect_cores` does, for the `arrays` of a light field or of segments."""
-    from hyperspy_stereo.light_field.calibration import calibration_from_text
-    from hyperspy_stereo.light_field.features import Optics
+    from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
+    from hyperspy_stereo.engines.light_field.features import Optics
     from hyperspy_stereo.neural.device import device_for_volumes
     from hyperspy_stereo.signals.steps import core_networks
 
@@ -220,9 +220,9 @@ def traced_network(
     Also return what to record: the limits by which a line was kept, and the estimated scores.
     The lines keep the images `source`, or else those of the views.
     """
-    from hyperspy_stereo.light_field.findings import findings_of, warnings_for
-    from hyperspy_stereo.light_field.quality import causes_of_poor_result
-    from hyperspy_stereo.light_field.reconstruction import MIN_LENGTH_PX
+    from hyperspy_stereo.engines.light_field.findings import findings_of, warnings_for
+    from hyperspy_stereo.engines.light_field.quality import causes_of_poor_result
+    from hyperspy_stereo.engines.light_field.reconstruction import MIN_LENGTH_PX
     from hyperspy_stereo.signals.steps import core_networks
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))

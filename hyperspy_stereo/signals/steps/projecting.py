@@ -11,7 +11,13 @@ import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import (
+    DOUBTS,
+    WARNINGS,
+    ImageQualityWarning,
+    withdraw_warnings,
+)
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -40,7 +46,6 @@ from hyperspy_stereo.signals.steps.calibrating import (
 )
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.warning_classes import DOUBTS, WARNINGS, ImageQualityWarning, withdraw_warnings
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.light_field.scan_cores import ScanCores
-from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.renewal import renewing
-from hyperspy_stereo.signals.steps import calibrating, light_field
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     doubts_of,
     withdraw_warnings,
     write_warnings,
 )
+from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.renewal import renewing
+from hyperspy_stereo.signals.steps import calibrating, light_field
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

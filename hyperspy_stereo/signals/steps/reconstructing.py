@@ -10,12 +10,12 @@ from scipy import ndimage
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
+from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.registration.face_parallax import measure_face_parallax
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
 from hyperspy_stereo.registration.tilt_series import misplaced_views
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
-from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
 
 MAX_SHIFT_PX = 2.0  # contrast moves a little with the tilt: up to here no view is misplaced
 LINE_MARGIN_PX = 3  # beside a line, in which the texture of the faces is not read

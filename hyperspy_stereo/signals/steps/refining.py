@@ -13,22 +13,29 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
-from hyperspy_stereo.doubts import Doubt, doubt_of
-from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
-from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.image.fingerprint import digest_of
-from hyperspy_stereo.light_field.by_hand.junctions import close_junctions
-from hyperspy_stereo.lines.density import has_fitted_thickness
-from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.orientation_frames import in_scan
-from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.lines import Line
-from hyperspy_stereo.refinement.result import (
+from hyperspy_stereo.engines.light_field.by_hand.junctions import close_junctions
+from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.lines import Line
+from hyperspy_stereo.engines.refinement.result import (
     MIN_VECTOR_PROBABILITY,
     POOR_MATCH,
     Refinement,
     refine_lines,
+)
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.image.fingerprint import digest_of
+from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.orientation_frames import in_scan
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+    doubts_of,
+    set_warnings,
+    warnings_of,
 )
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import scan_state
@@ -40,19 +47,12 @@ from hyperspy_stereo.signals.steps.band_views import (
 )
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    doubts_of,
-    set_warnings,
-    warnings_of,
-)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.light_field.scan_cores import ScanCores
-    from hyperspy_stereo.progress import Stages
+    from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
+    from hyperspy_stereo.runtime.progress import Stages
     from hyperspy_stereo.signals.steps.reading import ScanReading
 
 STAGES = ("Checking the orientation", "Reading the light field", "Fitting the contrast")

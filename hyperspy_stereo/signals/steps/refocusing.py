@@ -11,7 +11,7 @@ from hyperspy.signals import Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.progress import counted
+from hyperspy_stereo.runtime.progress import counted
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.kikuchi import square_cells

@@ -17,9 +17,9 @@ from hyperspy_stereo.image.local_spectra import (
     default_window,
     local_spectra,
 )
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.regions import Regions, region_probabilities
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 MIN_WINDOWS_PER_REGION = 4
 

@@ -8,15 +8,15 @@ from itertools import compress
 
 import numpy as np
 
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals.checks import number_array, stereo_angles
 from hyperspy_stereo.signals.steps.detecting import dense_groups, plain
 from hyperspy_stereo.signals.steps.few_views.apertures import has_apertures, read_apertures
 from hyperspy_stereo.signals.view_stack import INCIDENCE, KIKUCHI, RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-)
 
 MIN_SAME_LIKENESS = 0.8  # of views whose contrast is the same whatever their direction
 

@@ -12,12 +12,12 @@ from hyperspy.signals import BaseSignal
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_channels
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
-from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.signals import checks
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
 )
+from hyperspy_stereo.signals import checks
 
 
 def as_list(images) -> list:

@@ -13,13 +13,13 @@ from hyperspy.signals import BaseSignal
 from skimage.transform import resize_local_mean
 from tqdm import tqdm
 
+from hyperspy_stereo.engines.tomography import cleaning, consistency
+from hyperspy_stereo.engines.tomography.reconstruction import TiltSeries, reconstruct_volume
+from hyperspy_stereo.engines.tomography.time_resolved import reconstruct_over_time
+from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.tomogram import Tomogram
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.tomography import cleaning, consistency
-from hyperspy_stereo.tomography.reconstruction import TiltSeries, reconstruct_volume
-from hyperspy_stereo.tomography.time_resolved import reconstruct_over_time
-from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
 
 METHODS = ("wbp", "sirt")
 DEFAULT_DEPTH = 0.5  # of the width of the images

@@ -13,10 +13,10 @@ from itertools import product
 import numpy as np
 from numpy.polynomial.chebyshev import chebpts1, chebvander
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.contrast.near_field import INNER, angle, log
 from hyperspy_stereo.simulation.dislocation import Dislocation, simplified
-from hyperspy_stereo.threads import in_threads
 
 GROUP = 32  # columns that are followed together
 BLOCK_SIDE = 28  # columns

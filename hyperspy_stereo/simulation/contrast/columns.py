@@ -9,6 +9,7 @@ from numpy.polynomial.chebyshev import chebpts1, chebvander
 from numpy.typing import ArrayLike
 from tqdm import tqdm
 
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.checks import finite, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.polyline import REACH
@@ -17,7 +18,6 @@ from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.two_beam import bright_dark_field, displacement_change, slice_matrix
-from hyperspy_stereo.threads import in_threads
 
 INCIDENCES = "(N, 2), theta_x and theta_y in rad, such as [[theta_x, theta_y]] for one"
 

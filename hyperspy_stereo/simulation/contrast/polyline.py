@@ -8,7 +8,7 @@ from typing import NamedTuple
 import numpy as np
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.dislocation import Dislocation
 
 # Columns of a sample: x, y, z in nm; the unit tangent; two axes normal to it, first x second =

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.contrast.propagation import cosine_and_sine
 from hyperspy_stereo.simulation.contrast.row_propagation import (
     TILE,

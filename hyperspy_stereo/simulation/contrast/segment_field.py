@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.dislocation import Dislocation
 
 # Kinds of segments: which of their ends extend to infinity.

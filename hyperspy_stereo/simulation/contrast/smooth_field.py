@@ -15,10 +15,10 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.contrast.polyline import FAR, SQUARE, SampledLines, sample_lines
 from hyperspy_stereo.simulation.dislocation import Dislocation, simplified
-from hyperspy_stereo.threads import in_threads
 
 
 class SmoothField(NamedTuple):

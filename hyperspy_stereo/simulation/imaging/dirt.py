@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays, smooth_noise
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil

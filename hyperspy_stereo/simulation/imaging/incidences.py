@@ -15,11 +15,11 @@ from scipy import sparse
 from scipy.special import erfc
 from tqdm import tqdm
 
+from hyperspy_stereo.runtime.threads import in_threads, thread_count
 from hyperspy_stereo.simulation.contrast.ray_propagation import beam_intensities
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume, strain_volume
 from hyperspy_stereo.simulation.reflections import Reflections
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
-from hyperspy_stereo.threads import in_threads, thread_count
 
 MAX_INCIDENCES_AT_ONCE = 48
 MAX_BYTES_AT_ONCE = 2**26  # of their images

@@ -11,7 +11,8 @@ import numpy as np
 from numpy.typing import ArrayLike
 from tqdm import tqdm
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.checks import bounded, is_whole, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.columns import iterate_images
 from hyperspy_stereo.simulation.imaging.aberrations import Aberrations
@@ -46,7 +47,6 @@ from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, ti
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import ScanTruth, to_scan_frame
-from hyperspy_stereo.threads import in_threads
 
 
 @dataclass(frozen=True, eq=False)

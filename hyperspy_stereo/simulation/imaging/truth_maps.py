@@ -10,7 +10,7 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.contrast.columns import exit_depth

@@ -9,8 +9,8 @@ import numpy as np
 from numpy.typing import ArrayLike
 from scipy import ndimage
 
-from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.geometry.views import as_incidence, project
+from hyperspy_stereo.runtime.compiled import compiled
 
 #: What particles may be: rods are four times as long as wide.
 SHAPES = ("sphere", "rod", "cube", "triangle")

@@ -37,6 +37,7 @@ from hyperspy_stereo.neural.weights import (
     load_weights,
     save_weights,
 )
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
 from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
@@ -49,7 +50,6 @@ from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, 
 from hyperspy_stereo.training.engine import Batch, load_state, train
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import Scene
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap

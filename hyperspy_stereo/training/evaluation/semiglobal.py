@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.lines.matching.appearance import flat_field
+from hyperspy_stereo.runtime.compiled import compiled
 
 WINDOW = 5  # px, side of the square over which differences are summed
 SMALL, LARGE = 0.25, 1.0  # penalties of a step by one and of a jump, in units of a usual cost

@@ -10,11 +10,11 @@ from pathlib import Path
 import numpy as np
 import torch
 
-from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.light_field.cores import FAULT, OTHER_GRAIN
-from hyperspy_stereo.light_field.features import Optics
-from hyperspy_stereo.light_field.field import LightField, blurred
-from hyperspy_stereo.light_field.volume import Field, field_input
+from hyperspy_stereo.engines.light_field.cores import FAULT, OTHER_GRAIN
+from hyperspy_stereo.engines.light_field.features import Optics
+from hyperspy_stereo.engines.light_field.field import LightField, blurred
+from hyperspy_stereo.engines.light_field.volume import Field, field_input
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import SCENE_SHAPE

@@ -5,8 +5,8 @@ from __future__ import annotations
 import torch
 from torch.nn import functional
 
-from hyperspy_stereo.light_field.line_net import Mixture, Reading, Spots
-from hyperspy_stereo.light_field.reconstruction import RIGHT_DEPTH
+from hyperspy_stereo.engines.light_field.line_net import Mixture, Reading, Spots
+from hyperspy_stereo.engines.light_field.reconstruction import RIGHT_DEPTH
 from hyperspy_stereo.training.engine import Batch
 from hyperspy_stereo.training.light_field.labels import DEPTH, DIAMETER, SIGN, TANGENT, WEIGHT
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import numpy as np
 import torch
 
-from hyperspy_stereo.light_field.field import blurred
-from hyperspy_stereo.light_field.segments.apertures import aperture_centroids
-from hyperspy_stereo.light_field.segments.field import SegmentField
+from hyperspy_stereo.engines.light_field.field import blurred
+from hyperspy_stereo.engines.light_field.segments.apertures import aperture_centroids
+from hyperspy_stereo.engines.light_field.segments.field import SegmentField
 from hyperspy_stereo.scan.refocusing.lens import SPHERICAL_AS_DEFOCUS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field import crops

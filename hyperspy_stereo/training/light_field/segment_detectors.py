@@ -8,7 +8,7 @@ from functools import partial
 
 import numpy as np
 
-from hyperspy_stereo.light_field.segments.apertures import (
+from hyperspy_stereo.engines.light_field.segments.apertures import (
     DIRECTIONS,
     bin_apertures,
     is_in_ellipses,

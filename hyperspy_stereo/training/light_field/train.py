@@ -15,9 +15,9 @@ import numba
 import numpy as np
 import torch
 
-from hyperspy_stereo.light_field.features import N_SETTINGS
-from hyperspy_stereo.light_field.line_net import LineNet, trained_network
-from hyperspy_stereo.light_field.segments.rows import N_SEGMENT_SETTINGS
+from hyperspy_stereo.engines.light_field.features import N_SETTINGS
+from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.engines.light_field.segments.rows import N_SEGMENT_SETTINGS
 from hyperspy_stereo.neural.weights import load_weights, read_info, restore
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import (

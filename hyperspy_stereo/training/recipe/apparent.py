@@ -7,8 +7,8 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.geometry.views import project
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.simulation.truth import Truth
 
 STEP = 0.5  #: px, of the offsets of an image from its line that are tried

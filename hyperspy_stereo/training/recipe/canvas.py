@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.training.recipe.line_appearance import LineAppearance
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 

@@ -11,11 +11,16 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.joint_fit.result.new_lines import judge_new_lines
-from hyperspy_stereo.light_field.by_hand import corrections
-from hyperspy_stereo.light_field.by_hand.change import Change, changed_network, find_new_lines
-from hyperspy_stereo.light_field.by_hand.drawing import Trace
-from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
+from hyperspy_stereo.engines.joint_fit.result.new_lines import judge_new_lines
+from hyperspy_stereo.engines.light_field.by_hand import corrections
+from hyperspy_stereo.engines.light_field.by_hand.change import (
+    Change,
+    changed_network,
+    find_new_lines,
+)
+from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
+from hyperspy_stereo.engines.multiview.planar.following import Follower
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar, require_depths
 from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding
@@ -23,13 +28,12 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import Verdict
-from hyperspy_stereo.multiview.planar.following import Follower
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
-from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
-from hyperspy_stereo.provenance import variable_name
+from hyperspy_stereo.records.provenance import variable_name
+from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.series.by_hand import overruling, vectors
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
@@ -37,7 +41,6 @@ from hyperspy_stereo.series.by_hand.restoring import forget_finding, list_restor
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.warning_classes import WarningLog
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
@@ -45,6 +48,7 @@ from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, ch
 from hyperspy_stereo.widgets.inspector.image_pane import move_image
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan, other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
+from hyperspy_stereo.widgets.inspector.section import draw_section
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 from hyperspy_stereo.widgets.inspector.wording import describe_edit
 

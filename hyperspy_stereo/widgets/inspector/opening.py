@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.provenance import stereo_entry, variable_name
+from hyperspy_stereo.records.provenance import stereo_entry, variable_name
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.stereo_pair import StereoPair
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.widgets.inspector.segment_inspector import SegmentInspector
 from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 from hyperspy_stereo.widgets.line_editor import LineEditor, line_editor

@@ -10,8 +10,8 @@ import ipywidgets as widgets
 import numpy as np
 from matplotlib import colormaps
 
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
-from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
@@ -19,11 +19,10 @@ from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import is_in_each_field, recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
-from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import depth_scalar, plot_network
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
-from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.runtime.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
@@ -33,6 +32,7 @@ from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
 from hyperspy_stereo.widgets.inspector.line_list import LineList
 from hyperspy_stereo.widgets.inspector.room import Room
+from hyperspy_stereo.widgets.inspector.section import depth_jumps
 from hyperspy_stereo.widgets.inspector.section_pane import SIZE_INCH as SECTION_INCH
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
 from hyperspy_stereo.widgets.inspector.series_bar import VECTOR_HEIGHT_PX, SeriesBar

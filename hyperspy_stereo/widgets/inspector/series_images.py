@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 import numpy as np
 
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
+from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.joint_fit.result.stored_fit import posed_images_of
-from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.depthless import is_planar

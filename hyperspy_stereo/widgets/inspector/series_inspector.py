@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.light_field.by_hand.corrections import traces_of
-from hyperspy_stereo.light_field.by_hand.picking import point_at
+from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.engines.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import is_planar, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -24,8 +24,9 @@ from hyperspy_stereo.lines.series.record import (
     series_of,
     series_record,
 )
-from hyperspy_stereo.progress import stages
-from hyperspy_stereo.provenance import variable_name
+from hyperspy_stereo.records.provenance import variable_name
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.series.by_hand.refit import (
     refit_geometry,
     refit_network,
@@ -35,7 +36,6 @@ from hyperspy_stereo.series.by_hand.refit import (
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import series_images

@@ -13,9 +13,9 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.patheffects import withStroke
 
+from hyperspy_stereo.engines.multiview.overlay.marks import MIN_MARKS, Marks, map_positions
+from hyperspy_stereo.engines.multiview.preparing import binned
 from hyperspy_stereo.image.fingerprint import image_fingerprint
-from hyperspy_stereo.multiview.overlay.marks import MIN_MARKS, Marks, map_positions
-from hyperspy_stereo.multiview.preparing import binned
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, png_of
 from hyperspy_stereo.series.reading import points as point_files
 from hyperspy_stereo.series.reading.images import name_images

@@ -5,7 +5,7 @@ import pytest
 
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 
 def foil(contrasts, seed=0, side=96):

@@ -8,7 +8,7 @@ from scipy import ndimage
 from scipy.spatial import KDTree
 
 from hyperspy_stereo import Micrograph
-from hyperspy_stereo.multiview.polylines import resample
+from hyperspy_stereo.engines.multiview.polylines import resample
 
 SIDE = 144
 # Each gives the changed image, and the map from its pixels to those of the original.

@@ -9,9 +9,9 @@ from scipy import ndimage as ndi
 from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.second_look import equalise_contrast, find_arrays, merge_looks
 from hyperspy_stereo.lines.detection.trust import warnings_for
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.strained import strained_scene
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 
 def detect(signal, **settings):

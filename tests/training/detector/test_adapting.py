@@ -11,6 +11,7 @@ from skimage.io import imsave
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.adapted_look import Adaptation
 from hyperspy_stereo.lines.detection.detector_weights import calibrated
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector import adapting, examples, masking, refitting
 from hyperspy_stereo.training.detector.config import DetectorConfig
@@ -19,7 +20,6 @@ from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import LINE
 from hyperspy_stereo.training.recipe.strained import strained_scene
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.weights import load_weights, save_weights
 
 SHIPPED = "detector-lines-2"

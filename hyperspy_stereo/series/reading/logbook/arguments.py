@@ -13,7 +13,8 @@ from typing import Any
 from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import set_step
-from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, defer_warnings
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
 from hyperspy_stereo.series.reading.logbook import tilt_stacks
@@ -37,7 +38,6 @@ from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_not
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
-from hyperspy_stereo.warning_classes import CalibrationWarning, defer_warnings
 
 
 def open_series(sources: Any, notes: Any, given: OperatorNotes) -> tuple[list[Any], OperatorNotes]:

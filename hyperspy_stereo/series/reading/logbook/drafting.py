@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from natsort import natsorted
 
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook import opening, tilt_stacks
 from hyperspy_stereo.series.reading.logbook.pairing import Recording, is_pattern, pair_patterns
@@ -19,7 +20,6 @@ from hyperspy_stereo.series.reading.pixels import has_pixel_size, pixel_size_of
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

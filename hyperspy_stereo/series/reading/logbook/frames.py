@@ -10,8 +10,8 @@ from scipy.signal import unit_impulse
 from skimage.filters import difference_of_gaussians, window
 from skimage.registration import phase_cross_correlation
 
-from hyperspy_stereo.cluster import read_locally
-from hyperspy_stereo.multiview.preparing import binned
+from hyperspy_stereo.engines.multiview.preparing import binned
+from hyperspy_stereo.runtime.cluster import read_locally
 
 COMPARED_SIDE_PX = 256
 DETAIL_SIGMAS_PX = (1.5, 6.0)

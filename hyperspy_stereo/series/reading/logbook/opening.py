@@ -10,11 +10,12 @@ from typing import Any
 
 from hyperspy.signals import BaseSignal, Signal2D
 
-from hyperspy_stereo.cluster import choose_reading_scheduler
 from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_previews
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.provenance import name_sources, sources_of
+from hyperspy_stereo.records.provenance import name_sources, sources_of
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.cluster import choose_reading_scheduler
 from hyperspy_stereo.series.reading.logbook.frames import average_frames
 from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     is_tilt_series,
@@ -23,7 +24,6 @@ from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
 )
 from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load_as_stored
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 
 def open_recording(

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.files.axes import is_reciprocal
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.pixels import (
     has_pixel_size,
@@ -20,7 +21,6 @@ from hyperspy_stereo.series.reading.pixels import (
     pixel_size_of,
 )
 from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, angle_between
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

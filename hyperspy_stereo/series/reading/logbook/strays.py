@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.cluster import read_locally
 from hyperspy_stereo.files.kinds import MATPLOTLIB_FIGURE
+from hyperspy_stereo.runtime.cluster import read_locally
 from hyperspy_stereo.series.reading.logbook.opening import is_stack
 from hyperspy_stereo.series.reading.pixels import (
     has_pixel_size,

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from hyperspy_stereo.image.modes import MODES
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.cells import (
     locate,
     plain_text,
@@ -31,7 +32,6 @@ from hyperspy_stereo.series.reading.sheets.workbook import (
     read_dataframe,
     read_workbook,
 )
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     import pandas as pd

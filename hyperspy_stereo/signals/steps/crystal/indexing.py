@@ -18,6 +18,7 @@ from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
@@ -30,7 +31,6 @@ from hyperspy_stereo.scan.indexing.solution import Solution, better_lattice, ind
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.misc.utils import DictionaryTreeBrowser

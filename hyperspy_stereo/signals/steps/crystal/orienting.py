@@ -20,7 +20,8 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
 from hyperspy_stereo.scan.indexing.hints import MAX_LINE_DISTANCE_RAD, band_reflection, unit
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.scan.indexing.search import is_usual_scale
@@ -28,7 +29,6 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

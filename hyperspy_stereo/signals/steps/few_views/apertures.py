@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.light_field.segments.apertures import (
+from hyperspy_stereo.engines.light_field.segments.apertures import (
     DIRECTIONS,
     bin_apertures,
     is_in_ellipses,
     is_in_sectors,
 )
+from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.scan.detectors import SEGMENT_PATTERNS
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.view_stack import APERTURES, BAND_CENTRE, OUTLINES, ViewStack

@@ -8,7 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.progress import stages
+from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
@@ -19,8 +21,6 @@ from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_o
 from hyperspy_stereo.signals.steps.few_views.whole_scan import scan_of
 from hyperspy_stereo.signals.steps.segments import average_sides, with_same_contrast
 from hyperspy_stereo.signals.view_stack import SEGMENT_GEOMETRY, VOLUME, VOLUME_FRAME, ViewStack
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import WarningLog
 
 STAGES = "Summing the views", "Detecting the cores"
 

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

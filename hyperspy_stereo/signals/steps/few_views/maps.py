@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.geometry.affine import as_affine
-from hyperspy_stereo.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.record.source_images import SourceImages
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

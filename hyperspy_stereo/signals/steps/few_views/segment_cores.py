@@ -6,9 +6,9 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.light_field.cores import CoreVolume
 from hyperspy_stereo.scan.rectified import inside_scan, rectified_frame, rectify_many
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals import checks
@@ -71,7 +71,7 @@ def detect_segment_cores(
     views: ViewStack, settings: dict[str, Any], azimuth: float
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Return the volume of views in memory, and what to record; the band runs along `azimuth`."""
-    from hyperspy_stereo.light_field.segments.focusing import Segments
+    from hyperspy_stereo.engines.light_field.segments.focusing import Segments
 
     images = np.asarray(views._views_array())
     for image in images:

@@ -6,9 +6,15 @@ from enum import StrEnum, auto
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+    warn_user,
+)
+from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images
 from hyperspy_stereo.scan.segments import amplifiers
 from hyperspy_stereo.scan.segments.orders import (
@@ -27,8 +33,6 @@ from hyperspy_stereo.signals.view_stack import (
     SEGMENT_GEOMETRY,
     ViewStack,
 )
-from hyperspy_stereo.threads import one_blas_thread
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, warn_user
 
 MIN_SIDE_PX, MAX_SIDE_PX = 32, 256  # of the part of the images that is compared
 MAX_PARTICLE_SIDE_PX = 384
@@ -87,7 +91,7 @@ def check_for_lines(views: ViewStack) -> ViewStack:
         return check_for_particles(views) if is_open(views) else views
     if views._lazy and not is_open(views) and band is not None:
         return views
-    from hyperspy_stereo.light_field.segments.geometry import LineScorer
+    from hyperspy_stereo.engines.light_field.segments.geometry import LineScorer
 
     pixel_size, units = views._image_axes()
     step_nm = pixel_size * METRES[units] / METRES["nm"] if units in METRES else FINEST_STEP_NM

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from hyperspy.signals import BaseSignal
 
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
 from hyperspy_stereo.scan.segments.titles import find_quadrants, is_derived, sort_by_title
 from hyperspy_stereo.signals.checks import number_array, real_number
 from hyperspy_stereo.signals.steps.segments import (
@@ -16,7 +17,6 @@ from hyperspy_stereo.signals.steps.segments import (
     segment_incidence,
     segment_sectors,
 )
-from hyperspy_stereo.warning_classes import CalibrationWarning, warn_user
 
 #: In the metadata of a stack of segments that `load` has made: the title of each image, in rows.
 TITLES = "Stereo.segment_titles"

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning.kept_disc import version_of
 from hyperspy_stereo.signals.steps import light_field, projecting
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -15,6 +15,11 @@ from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import count_row_partners, of_the_slab
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+    warn_user,
+)
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.particles.tables import (
     OUTLINED,
@@ -25,11 +30,6 @@ from hyperspy_stereo.signals.steps.particles.tables import (
     values_at,
 )
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    warn_user,
-)
 
 MAX_POSITION_ERROR = 0.2  # radii; irregular shapes do not move a centre further
 # Of the quarter of the particles that is farthest from the focus, over that of the nearest quarter.

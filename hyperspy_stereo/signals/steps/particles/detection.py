@@ -34,6 +34,10 @@ from hyperspy_stereo.particles.detection.unet import KIND, WEIGHTS
 from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape, matched_filter
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import lie_in_rods
+from hyperspy_stereo.records.warning_classes import (
+    ImageQualityWarning,
+    warn_user,
+)
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.steps.detecting import (
@@ -52,10 +56,6 @@ from hyperspy_stereo.signals.steps.particles.tables import (
     values_at,
 )
 from hyperspy_stereo.signals.view_stack import INCIDENCE, RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
-    warn_user,
-)
 
 METHODS = {
     "matched": ("false_alarms", "polarity"),
@@ -96,7 +96,7 @@ def detected_particles(
     import dask
     import dask.array as da
 
-    from hyperspy_stereo.threads import thread_count
+    from hyperspy_stereo.runtime.threads import thread_count
 
     check_size(pair.data.shape, "detect_particles")
     if labels is None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.noise.halves import split_noise
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
@@ -23,7 +24,6 @@ from hyperspy_stereo.signals.steps.few_views.detecting import (
 )
 from hyperspy_stereo.signals.steps.few_views.maps import area_in_whole_map
 from hyperspy_stereo.signals.view_stack import RECORDED, VOLUME, ViewStack
-from hyperspy_stereo.warning_classes import ImageQualityWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

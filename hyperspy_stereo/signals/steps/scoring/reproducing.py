@@ -16,7 +16,8 @@ from hyperspy_stereo.crystallography.structure.topology_score import (
 )
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.progress import stages
+from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
 from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
@@ -27,7 +28,6 @@ from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import Source
-from hyperspy_stereo.warning_classes import defer_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warn_user
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of, warn_user
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -6,16 +6,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.doubts import Doubt, doubt_of
-from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.scan.cleaning.stage import clean_scan
-from hyperspy_stereo.scan.cleaning.validity import discs_agree, patterns_agree
-from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.renewal import renewing
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.signals.steps import calibrating
-from hyperspy_stereo.signals.steps.settings import microscope
-from hyperspy_stereo.warning_classes import (
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     WarningLog,
     defer_warnings,
@@ -24,6 +17,13 @@ from hyperspy_stereo.warning_classes import (
     withdraw_warnings,
     write_warnings,
 )
+from hyperspy_stereo.scan.cleaning.stage import clean_scan
+from hyperspy_stereo.scan.cleaning.validity import discs_agree, patterns_agree
+from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.renewal import renewing
+from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
+from hyperspy_stereo.signals.steps import calibrating
+from hyperspy_stereo.signals.steps.settings import microscope
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 
-from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.joint_fit.planning import plan_reflections
-from hyperspy_stereo.multiview.notes.holder import Holder
+from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
+from hyperspy_stereo.engines.multiview.notes.holder import Holder
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.settings.microscope import follow_defocus_sign
-from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

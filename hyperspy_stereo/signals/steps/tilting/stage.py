@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 STAGE = "Acquisition_instrument.TEM.Stage"  # RosettaSciIO gives its tilts in degrees
 TILT_TOLERANCE_DEG = 0.5  # a typed angle may be rounded

@@ -1,0 +1,77 @@
+"""What a series of scans estimates of itself: its thickness, and how much of it is right.
+
+``python -m benchmarks scans series development`` prints what these numbers were chosen by.
+"""
+
+from __future__ import annotations
+
+import warnings
+
+import numpy as np
+
+from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
+from hyperspy_stereo.engines.light_field.calibration import predicted
+from hyperspy_stereo.engines.refinement.views import scan_positions
+from hyperspy_stereo.lines.density import MISSED_INVISIBLE
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+
+# Relative standard deviations of the thickness, with and without texture on the entrance face.
+THICKNESS_ERRORS = {True: 0.04, False: 0.12}
+# The found length over that of the lines which any reflection shows, and its relative sigma.
+FOUND_FRACTION, LENGTH_ERROR = 0.93, 0.14
+# Constant and factor on `quality_features`: of the fraction of the true length that is found at its
+# depth, and of the fraction of the points that are right.
+RECALL_FIT, PRECISION_FIT = (0.5, 0.45), (0.63, 0.38)
+POOR_RECALL = 0.75
+
+
+def estimate_thickness(first: PlacedScan, own_lines: DislocationNetwork, has_texture: bool) -> dict:
+    """Return the record of the mean thickness along the first beam, where lines were sought."""
+    views, foil = first.model.views, first.model.foil
+    top, bottom = foil.faces(scan_positions(views.shape, views.step)[views.is_fitted])
+    thickness, of_wedge = float(np.mean(bottom - top)), 1.0
+    if own_lines.field_map is not None and not views.is_fitted.all():
+        # No faces are fitted in a wedge, but the U-Net sees how it thins.
+        seen = own_lines.field_map.thickness.ravel()
+        of_wedge = float(np.nanmean(seen) / np.nanmean(seen[views.is_fitted]))
+    error = float(np.hypot(THICKNESS_ERRORS[has_texture], 1 - of_wedge))
+    return {
+        "thickness_nm": of_wedge * thickness,
+        "thickness_error_nm": error * of_wedge * thickness,
+    }
+
+
+def quality_features(network: DislocationNetwork) -> list[float]:
+    """Return the mean probability of the fitted vectors in the shared volume."""
+    series = series_of(network, "quality")
+    certainty = series.probability.max(axis=1)[series.is_shared]
+    return [float(certainty.sum() / max(np.count_nonzero(certainty), 1))]
+
+
+def estimate_quality(network: DislocationNetwork, visible_fraction: float) -> dict:
+    """Return the record of how much of a network is found and right."""
+    features = quality_features(network)
+    estimates = [predicted(regression, features) for regression in (RECALL_FIT, PRECISION_FIT)]
+    recall, precision = np.clip(estimates, 0.05, 0.98).tolist()
+    return {
+        "estimated_recall": recall,
+        "estimated_precision": precision,
+        "found_fraction": FOUND_FRACTION * (1 - MISSED_INVISIBLE * (1 - visible_fraction)),
+        "length_error": LENGTH_ERROR,
+    }
+
+
+def warn_if_poor(network: DislocationNetwork) -> bool:
+    """Warn if much of a network is estimated to be missing or wrong; return whether it is."""
+    recall = series_record(network)["estimated_recall"]
+    if recall < POOR_RECALL:
+        warnings.warn(
+            f"The scans together are estimated to give only {recall:.0%} of the length at its "
+            "depth. Check the crystal and the beam energy, and look at the difference in "
+            "network.inspect(scans). A further strong reflection or a higher dose would help.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    return recall < POOR_RECALL

@@ -1,0 +1,163 @@
+"""Tests whether the reflections of images without tilts can be the indices of one crystal.
+
+People often note only the family, such as 220 for 0-22. With tilts the holder tells the member of
+each family. Without them, only the arrows and the extinctions of the lines can object.
+"""
+
+from __future__ import annotations
+
+from itertools import combinations
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.crystal.symmetry import laue_operations
+from hyperspy_stereo.engines.multiview.notes.notes import Notes
+from hyperspy_stereo.engines.multiview.polylines import normalise
+from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
+
+# Between the angle of two arrows and that of their reflections, which a tilt changes:
+MAX_CONFIRMING_ERROR_DEG = 17.0
+MIN_REFUTING_ERROR_DEG = 33.0
+# Of the lines that fit no Burgers vector, if the indices are refuted:
+MIN_UNFIT_LINES = 3
+MIN_UNFIT_FRACTION = 0.12
+MAX_REMAINING_FRACTION = 1 / 3  # of those lines, under the best other members of the families
+# For two images of one g that cannot be under one reflection:
+MIN_OWN_LINES = 2  # that each shows alone
+MIN_DIFFERING_FRACTION = 0.25  # of the lines that either shows
+N_KEPT_INDEXINGS = 200  # while the images are added one by one
+
+
+class Objection(NamedTuple):
+    """The `cause` of a doubt as a clause, and whether the indices are `refuted` by it."""
+
+    cause: str
+    is_refuted: bool
+
+
+def object_to_indices(
+    notes: Notes, crystal: Crystal, candidates: np.ndarray, visibility: np.ndarray
+) -> Objection | None:
+    """Return what speaks against the noted reflections, if anything does.
+
+    Parameters
+    ----------
+    notes : Notes
+        Notes of S images.
+    crystal : Crystal
+        The crystal that they refer to.
+    candidates : (K, 3) ndarray
+        Indices of the Burgers vectors.
+    visibility : (L, S) ndarray
+        1 where an image shows a line, -1 where it does not, and 0 where that is unknown.
+    """
+    visibility = visibility[:, notes.has_g]
+    notes = notes.indexed
+    families = [list_family(hkl, crystal) for hkl in notes.g]
+    if len(notes) < 2 or not _has_other_indexing(notes.g, families, crystal):
+        return None
+
+    errors = _compare_arrows(notes, list(notes.g[:, None]), crystal)
+    if (errors <= MAX_CONFIRMING_ERROR_DEG).all():
+        return None
+    if (errors >= MIN_REFUTING_ERROR_DEG).any():
+        first, second = divmod(int(np.nanargmax(errors)), len(notes))
+        cause = (
+            f"the angle between the arrows of {notes.names[first]} and {notes.names[second]} "
+            f"differs by {np.nanmax(errors):.0f}° from that between their reflections"
+        )
+        # If no equivalent reflections fit either, the arrows themselves may be wrong.
+        remaining_error = np.nanmax(_compare_arrows(notes, families, crystal))
+        return Objection(cause, bool(remaining_error <= MAX_CONFIRMING_ERROR_DEG))
+
+    # Mistaken verdicts and partials also contradict the indices, so the lines alone refute none.
+    are_families = all(map(_is_name_of_family, notes.g, families))
+    for first, second in combinations(range(len(notes)), 2):
+        is_same = any(np.array_equal(notes.g[first], sign * notes.g[second]) for sign in (1, -1))
+        can_differ = is_same and len(families[first]) > 1
+        if can_differ and _show_other_lines(visibility[:, first], visibility[:, second]):
+            pair = f"{notes.names[first]} and {notes.names[second]}"
+            return Objection(f"{pair} have the same g, but show different lines", are_families)
+
+    is_tested = (visibility > 0).any(axis=1) & (np.count_nonzero(visibility, axis=1) >= 2)
+    visibility = visibility[is_tested]
+    n_unfit = count_unfit_lines(list(notes.g[:, None]), candidates, visibility)
+    if n_unfit >= max(MIN_UNFIT_LINES, MIN_UNFIT_FRACTION * len(visibility)):
+        n_remaining = count_unfit_lines([notes.g[:1], *families[1:]], candidates, visibility)
+        if n_remaining <= MAX_REMAINING_FRACTION * n_unfit:
+            cause = (
+                f"{n_unfit} of {len(visibility)} lines fit no Burgers vector, and only "
+                f"{n_remaining} would remain under equivalent reflections"
+            )
+            return Objection(cause, are_families)
+
+    if np.abs(np.sum(notes.g * notes.zone_axis, axis=1)).max() > 1e-6:
+        return Objection("a g is not normal to its zone axis", is_refuted=False)
+    if are_families:
+        return Objection("all are written like the names of their families", is_refuted=False)
+    return None
+
+
+def list_family(hkl: np.ndarray, crystal: Crystal) -> np.ndarray:
+    """Return one sign (n, 3) of each reflection that is equivalent to a given one."""
+    members = np.unique(hkl @ np.array(laue_operations(crystal)), axis=0)
+    return members[[is_positive(member) for member in members]]
+
+
+def count_unfit_lines(
+    choices: list[np.ndarray], candidates: np.ndarray, visibility: np.ndarray
+) -> int:
+    """Return how many lines fit no candidate, with the best of the `choices` (n, 3) of each g."""
+    # (indexings, L, K): which vectors the images so far allow for each line.
+    is_allowed = np.ones((1, len(visibility), len(candidates)), bool)
+    n_unfit = np.zeros(1, int)
+    for reflections, of_image in zip(choices, visibility.T, strict=True):
+        expected = np.where(np.abs(reflections @ candidates.T) > MIN_VISIBLE_G_DOT_B, 1, -1)
+        agrees = expected[:, None] * of_image[:, None] >= 0
+        is_allowed = (is_allowed[:, None] & agrees).reshape(-1, *is_allowed.shape[1:])
+        n_unfit = np.count_nonzero(~is_allowed.any(axis=2), axis=1)
+        is_allowed = is_allowed[np.argsort(n_unfit, kind="stable")[:N_KEPT_INDEXINGS]]
+    return int(n_unfit.min())
+
+
+def _show_other_lines(first: np.ndarray, second: np.ndarray) -> bool:
+    """Return whether each of two images shows lines (L,) that the other lacks.
+
+    If only one of them does, the other may just be fainter.
+    """
+    n_tested = np.count_nonzero((first * second != 0) & (np.maximum(first, second) > 0))
+    n_own = [np.count_nonzero(first - second == difference) for difference in (2, -2)]
+    return bool(min(n_own) >= MIN_OWN_LINES and sum(n_own) >= MIN_DIFFERING_FRACTION * n_tested)
+
+
+def _has_other_indexing(g: np.ndarray, families: list[np.ndarray], crystal: Crystal) -> bool:
+    """Return whether another member of a family would be at another angle to some reflection."""
+    metric = crystal.reciprocal @ crystal.reciprocal.T
+    for index, family in enumerate(families):
+        products = np.abs(family @ metric @ np.delete(g, index, axis=0).T)
+        if not np.allclose(products, products[0]):
+            return True
+    return False
+
+
+def _compare_arrows(notes: Notes, choices: list[np.ndarray], crystal: Crystal) -> np.ndarray:
+    """Return by how many degrees (S, S) the angles of arrows and of reflections differ, or NaN.
+
+    For each pair, the second g is the best one of its `choices` (n, 3).
+    """
+    directions = normalise(notes.g @ crystal.reciprocal)
+    errors = []
+    for reflections, azimuth in zip(choices, notes.g_azimuth, strict=True):
+        cosines = np.abs(normalise(reflections @ crystal.reciprocal) @ directions.T)
+        of_arrows = np.arccos(np.abs(np.cos(np.radians(notes.g_azimuth - azimuth))))
+        errors.append(np.abs(np.arccos(cosines.clip(max=1)) - of_arrows).min(axis=0))
+    return np.degrees(errors)
+
+
+def _is_name_of_family(hkl: np.ndarray, family: np.ndarray) -> bool:
+    """Return whether indices have no minus, and are in the falling or the rising order."""
+    without_minus = sorted(member for member in family.tolist() if min(member) >= 0)
+    return hkl.tolist() in without_minus[:1] + without_minus[-1:]

@@ -1,0 +1,117 @@
+"""The largest group of views that prove their places, each on the features of all the others."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import numpy as np
+from skimage.transform import warp
+
+from hyperspy_stereo.engines.multiview.overlay.features import (
+    MIN_CELL_PX,
+    choose_cell,
+    extract_features,
+)
+from hyperspy_stereo.engines.multiview.overlay.marks import Marks, map_positions
+from hyperspy_stereo.engines.multiview.overlay.voting import Overlay, find_overlay
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.runtime.threads import in_threads
+
+SAME_PLACE_CELLS = 6.0
+# In standard deviations:
+MIN_ONE_SIDED_LEAD = 2.0  # which unrelated images reach now and then
+MIN_LEAD = 2.7  # mean of both directions
+SURE_LEAD = 5.0
+CLEAR_LEAD = 8.0  # from which further views do not change a place
+# Cells along a view. The fine ones resolve texture, such as ion damage, and take much longer.
+N_CELLS = 200
+N_FINE_CELLS = 320
+MAX_ANCHORS = 3  # views from which a group is grown
+
+
+class Overlays:
+    """Lays some views on each other; the maps that it returns are in their pixels."""
+
+    def __init__(self, views: Sequence[LineView], n_cells: int = N_CELLS) -> None:
+        self._views = views
+        cell = choose_cell(views, n_cells)
+        self._features = in_threads(lambda view: extract_features(view, cell), views)
+        self._to_pixels = np.diag([cell, cell, 1])
+        self._to_cells = np.linalg.inv(self._to_pixels)
+
+        #: The lead with which each view was last placed by `grow`.
+        self.leads: dict[int, float] = {}
+
+    def find(self, index: int, placed: Mapping[int, np.ndarray]) -> Overlay:
+        """Return the map to a view, from the maps to the `placed` ones; the first is the frame."""
+        affine, lead, shared = find_overlay(self._merge(placed), self._features[index])
+        return Overlay(
+            self._to_pixels @ affine @ self._to_cells, lead, map_positions(self._to_pixels, shared)
+        )
+
+    def is_proved(self, overlay: Overlay, index: int, placed: Mapping[int, np.ndarray]) -> bool:
+        """Return whether a result of `find` holds; the view's own tiles must confirm a weak one."""
+        if not MIN_ONE_SIDED_LEAD <= overlay.lead < SURE_LEAD:
+            return overlay.lead >= SURE_LEAD
+        backwards = find_overlay(self._features[index], self._merge(placed))
+        round_trip = backwards.affine @ self._to_cells @ overlay.affine
+        errors = map_positions(round_trip - self._to_cells, overlay.shared)
+        is_same_place = np.median(np.linalg.norm(errors, axis=1)) < SAME_PLACE_CELLS
+        return bool(is_same_place and (overlay.lead + backwards.lead) / 2 >= MIN_LEAD)
+
+    def _merge(self, placed: Mapping[int, np.ndarray]) -> np.ndarray:
+        shape = self._features[next(iter(placed))].shape
+        merged = np.zeros(shape, np.float32)
+        for other, affine in placed.items():
+            in_cells = self._to_cells @ affine @ self._to_pixels
+            merged += [
+                warp(each, in_cells, output_shape=shape[1:]) for each in self._features[other]
+            ]
+        merged /= np.sqrt(len(placed))
+        return merged
+
+    def find_by_texture(self, index: int, other: int) -> Overlay | None:
+        """Return the map from another view to a view on fine cells, if it is beyond doubt."""
+        pair = [self._views[other], self._views[index]]
+        if choose_cell(pair, N_FINE_CELLS) == MIN_CELL_PX:  # they would show nothing new
+            return None
+        overlay = Overlays(pair, N_FINE_CELLS).find(1, {0: np.eye(3)})
+        return overlay if overlay.lead >= CLEAR_LEAD else None
+
+    def grow(self, start: Mapping[int, np.ndarray]) -> dict[int, np.ndarray]:
+        """Return the maps of some views, and those of all that can be placed on them."""
+        placed = dict(start)
+        while waiting := [index for index in range(len(self._features)) if index not in placed]:
+            overlays = in_threads(lambda index: self.find(index, placed), waiting)
+            best = int(np.argmax([overlay.lead for overlay in overlays]))
+            if not self.is_proved(overlays[best], waiting[best], placed):
+                break
+            for index, overlay in zip(waiting, overlays, strict=True):
+                if overlay.lead >= min(overlays[best].lead, CLEAR_LEAD):
+                    placed[index] = overlay.affine
+                    self.leads[index] = overlay.lead
+        return placed
+
+
+def overlay_views(
+    views: Sequence[LineView], marks: Mapping[int, Marks]
+) -> tuple[dict[int, np.ndarray], list[int]]:
+    """Return maps (3, 3) from the first placed view to each placed one, by their indices.
+
+    The indices of the views whose places are unsure follow.
+    """
+    overlays = Overlays(views)
+    marked = {index: each.fit_affine() for index, each in marks.items()}
+    placed = overlays.grow({0: np.eye(3), **marked})
+    others = [index for index in range(len(views)) if index not in placed]
+    for anchor in others[:-1][: MAX_ANCHORS - 1]:
+        if marks or 2 * len(placed) > len(views):
+            break
+        placed = max(placed, overlays.grow({anchor: np.eye(3)}), key=len)
+    first = min(placed)
+    for index in range(len(views)):
+        if index not in placed and (overlay := overlays.find_by_texture(index, first)):
+            placed[index] = overlay.affine @ placed[first]
+    from_first = np.linalg.inv(placed[min(placed)])
+    unsure = [index for index in placed if overlays.leads.get(index, np.inf) < SURE_LEAD]
+    return {index: placed[index] @ from_first for index in sorted(placed)}, unsure

@@ -1,0 +1,1 @@
+"""What every result records of itself: its origin, its warnings and its doubts."""

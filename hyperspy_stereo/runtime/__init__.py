@@ -1,0 +1,1 @@
+"""How work is run: threads, clusters, compiled kernels, lazy imports, and progress."""
