@@ -20,6 +20,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import project
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
 from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.superseded import warn_superseded
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import column_images
 from hyperspy_stereo.simulation.dislocation import Dislocation
@@ -272,6 +273,7 @@ def burgers_evidence(
     >>> found.g_dot_b.tolist(), found.answer
     ([1.0, 2.0], 1.0)
     """
+    warn_superseded("burgers_evidence()", "Diffraction4DStereo.refine() and reconstruct_series()")
     views = np.asarray(image, dtype=np.float64)
     if views.ndim not in (2, 3):
         raise ValueError(
@@ -380,6 +382,7 @@ def line_evidence(
     >>> found.answer, bool(abs(found.depth[found.chi2.argmin()] - 20) < 8)
     (2.0, True)
     """
+    warn_superseded("line_evidence()", "Diffraction4DStereo.refine() and reconstruct_series()")
     network = lines.network
     if network.units not in METRES:
         raise ValueError(

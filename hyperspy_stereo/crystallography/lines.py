@@ -17,6 +17,7 @@ from hyperspy_stereo.crystal.symmetry import dot
 from hyperspy_stereo.geometry.line_fit import LineFit, PlaneFit, fit_line, fit_plane
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.runtime.superseded import warn_superseded
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -267,6 +268,9 @@ class CrystalLines:
         """
         from hyperspy_stereo.crystallography.evidence import line_evidence
 
+        warn_superseded(
+            "burgers_evidence()", "Diffraction4DStereo.refine() and reconstruct_series()"
+        )
         return line_evidence(self, line, views, s, **options)
 
     def plot_stereogram(self, ax: Any = None, **kwargs: Any) -> Any:

@@ -24,6 +24,7 @@ from hyperspy_stereo.lines.fit.reprojection import (
 from hyperspy_stereo.lines.fit.residuals import drawn_strips, pattern_in_views
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
 from hyperspy_stereo.lines.fit.view_errors import displaced, find_view_errors
+from hyperspy_stereo.runtime.superseded import warn_superseded
 
 
 @dataclass(frozen=True, eq=False)
@@ -147,6 +148,7 @@ def fit_curves(
     >>> bool(np.abs(fit.lines[0][:, 2] - 10).max() < 0.3)
     True
     """
+    warn_superseded("fit_curves()", "refine_lines() and DislocationNetwork.refine()")
     theta = as_incidence(incidence)
     images = _bright_views(views, len(theta))
     _check_numbers(width, wander, shift_sigma, rotation_sigma, background_sigma)
@@ -248,6 +250,7 @@ def predicted_views(fitted: FittedCurves, incidence: ArrayLike | None = None) ->
     >>> bool(abs(predicted_views(fit, [[0, 0]])[0, 16, 16] - 0.7) < 0.06)
     True
     """
+    warn_superseded("predicted_views()", "residual_maps()")
     theta = fitted.incidence if incidence is None else as_incidence(incidence)
     fit = fitted.scene
     seen = displaced(reprojection(theta, fit.projection), theta, fit.projection, fit.view_errors)
@@ -306,6 +309,7 @@ def residual_views(
     >>> bool(np.abs(residual_views(fit, [view], [[0, 0]], variance=1.0)[0, 10:22]).max() < 3)
     True
     """
+    warn_superseded("residual_views()", "residual_maps()")
     theta = fitted.incidence if incidence is None else as_incidence(incidence)
     images = _bright_views(views, len(theta))
     if images.shape[1:] != fitted.scene.shape:

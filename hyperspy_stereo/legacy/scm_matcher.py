@@ -12,6 +12,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from hyperspy_stereo.lines.matching.match import check_inputs
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.runtime.superseded import warn_superseded
 
 if TYPE_CHECKING:
     from hyperspy_stereo.legacy.scm_net import SCMNet
@@ -58,6 +59,7 @@ def refine_disparity(disparity: ArrayLike, other_mask: ArrayLike, reach: float =
     >>> refine_disparity(disparity, other)[0, 2:4].tolist()
     [6.0, 5.0]
     """
+    warn_superseded("refine_disparity()", "match_views()")
     disparity, other = np.array(disparity, np.float32), np.asarray(other_mask, bool)
     if disparity.ndim != 2 or disparity.shape != other.shape:
         raise ValueError(
@@ -135,6 +137,7 @@ def scm_disparity(
     >>> bool((np.isfinite(disparity) == masks[0]).all()), bool(np.nanmin(sigma) >= 0)
     (True, True)
     """
+    warn_superseded("scm_disparity()", "match_views()")
     if np.ndim(images) != 3 or np.shape(images)[0] != 2:
         raise ValueError(
             f"images has the shape {np.shape(images)}; the network needs the images and masks of "
@@ -167,6 +170,7 @@ def raw_disparity(
     >>> disparity.shape
     (32, 32)
     """
+    warn_superseded("raw_disparity()", "match_views()")
     import torch
 
     from hyperspy_stereo.legacy.scm_net import SCMNet, moments

@@ -59,7 +59,7 @@ def data_text(network: DislocationNetwork) -> str:
             )
         raise ValueError(
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
-            "reconstruct_series() or combine_reflections(), or write a .ca file."
+            "reconstruct_series(), or write a .ca file."
         )
     vectors = network.burgers @ frame.cell
     magnitude = float(np.nanmin(np.linalg.norm(vectors, axis=1)))

@@ -144,7 +144,7 @@ def frame_with_planes(network: DislocationNetwork, method: str) -> CrystalFrame:
     if network.burgers is None or frame is None:
         raise ValueError(
             f"{method}() needs Burgers vectors, and these lines have none. They come from "
-            "reconstruct_series(), s.refine() or combine_reflections()."
+            "reconstruct_series() or s.refine()."
         )
     return assume_planes(frame, network.burgers)
 

@@ -42,6 +42,7 @@ from hyperspy_stereo.records.warning_classes import (
     set_warnings,
     warnings_of,
 )
+from hyperspy_stereo.runtime.superseded import warn_superseded
 from hyperspy_stereo.series.pairs.contrast import ContrastGauge, compare_sightings
 from hyperspy_stereo.series.pairs.fitted import FittedContrast
 
@@ -199,6 +200,7 @@ def combine_reflections(
     ----------
     P. B. Hirsch et al., Electron Microscopy of Thin Crystals (1977), chapters 7 and 11.
     """
+    warn_superseded("combine_reflections()", "reconstruct_series()")
     log = WarningLog()
     networks, foils = checked_inputs(networks, foils)
     candidates_of(foils, kind)  # an unknown kind is refused before the work begins

@@ -119,7 +119,7 @@ def _frame_and_vectors(
     if frame is None or network.burgers is None or np.isnan(network.burgers).all():
         raise ValueError(
             "The network has no Burgers vectors, which its contrast needs: load a .data or .ca "
-            "file, or take the network of combine_reflections()."
+            "file, or take the network of reconstruct_series()."
         )
     rotation = frame.axes.T @ foil.matrix.T
     if network.units == "b":
