@@ -11,7 +11,7 @@ from hyperspy_stereo.engines.multiview.posing.resection import resect
 from hyperspy_stereo.engines.multiview.slab import Slab, fit_slab
 from hyperspy_stereo.engines.multiview.tracing.pruning import keep_certain
 from hyperspy_stereo.engines.multiview.tracing.search import trace_lines
-from hyperspy_stereo.engines.multiview.views.crests import find_crests
+from hyperspy_stereo.engines.multiview.views.crests import Crests, find_crests, oriented_keys
 from tests.multiview.drawn_views import (
     GROUPS,
     TILTS,
@@ -115,3 +115,14 @@ def test_lines_in_one_view_or_along_all_parallax_get_no_depth():
     lines = keep_certain(lines, views, cameras, groups, faces)
     assert np.abs(np.vstack(lines)[:, 1]).max() < 65
     assert compare(lines, cameras[0], arcs, cameras[0])[0] > 0.7
+
+
+def test_the_nearest_crests_are_those_of_an_exhaustive_search():
+    rng = np.random.default_rng(0)
+    crests = Crests(rng.uniform(-1, 50, (200, 2)), rng.uniform(0, np.pi, 200), rng.random(200))
+    positions, angles = rng.uniform(-15, 65, (500, 2)), rng.uniform(-np.pi, np.pi, 500)
+    positions[0] = np.nan
+    keys = oriented_keys(crests.positions, crests.angles)
+    distances = np.linalg.norm(oriented_keys(positions, angles)[:, None] - keys, axis=2)
+    expected = np.where(distances.min(axis=1) < 6, crests.strengths[distances.argmin(axis=1)], 0)
+    np.testing.assert_array_equal(crests.find_nearest(positions, angles, 6).strengths, expected)

@@ -8,9 +8,11 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from matplotlib import rc_context
+from matplotlib import rc_context, rcParams
+from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
+from matplotlib.image import imsave
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.depthless import is_planar
@@ -355,5 +357,12 @@ def _loop_histogram(loops: SmallLoops) -> Figure:
 
 def _data_address(figure: Figure) -> str:
     buffer = io.BytesIO()
-    figure.savefig(buffer, format="png", dpi=DPI, pil_kwargs={"compress_level": 3})
+    options: dict[str, Any] = {"dpi": DPI, "format": "png", "pil_kwargs": {"compress_level": 3}}
+    if figure.get_layout_engine() is None or rcParams["savefig.bbox"] == "tight":
+        figure.savefig(buffer, **options)
+    else:  # savefig would go through all artists twice
+        figure.set_dpi(DPI)
+        canvas = FigureCanvasAgg(figure)
+        canvas.draw()
+        imsave(buffer, np.asarray(canvas.buffer_rgba()), **options)
     return "data:image/png;base64," + base64.b64encode(buffer.getvalue()).decode("ascii")

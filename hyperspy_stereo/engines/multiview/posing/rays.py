@@ -35,6 +35,7 @@ ASKEW_FRACTION = 0.05  # of the lines, which have quite another direction in ano
 BLUR_CELLS = 0.7
 MIN_DENSITY_PER_PX = 0.002  # of lines in one direction, so that one short line is no proof
 NEIGHBOURHOOD_PX = 120  # side of the square whose lines give half of the chance of a match
+MAX_KEPT_FLATTENINGS = 3  # of a view, for the folds of the check: one for each size of the cells
 MAX_RAYS = 300  # of each view
 RAY_SPACING_PX = 6.0
 CORRELATED_PX = 16.0  # length of a line whose rays count as one
@@ -141,12 +142,21 @@ class FlatViews:
         visibility = np.where(groups[:, None] == groups, SAME_G_VISIBILITY, OTHER_G_VISIBILITY)
         self.visibility = visibility * np.exp(-((stereo_angles(rotations) / SAME_LOOK_RAD) ** 2))
         np.fill_diagonal(self.visibility, 0)
-        flattened = in_threads(lambda n: self._flatten(views[n], n), range(len(views)))
-        self.excess = np.array([excess for excess, _ in flattened])
-        by_view = [rays for _, rays in flattened]
-        self.sources, self.starts, self.directions, self.weights = (
-            np.concatenate(arrays) for arrays in zip(*by_view, strict=True)
+
+        def flatten_once(index: int) -> tuple[np.ndarray, ...]:
+            view, camera = views[index], self._centred[index]
+            kept, key = view.crests.derived, (camera.tobytes(), cell, self.radius)
+            flattened = kept.get(key) or self._flatten(view, camera)
+            if len(kept) < MAX_KEPT_FLATTENINGS:
+                kept[key] = flattened
+            return flattened
+
+        excess, starts, directions, weights = zip(
+            *in_threads(flatten_once, range(len(views))), strict=True
         )
+        self.excess, self.starts = np.array(excess), np.concatenate(starts)
+        self.directions, self.weights = np.concatenate(directions), np.concatenate(weights)
+        self.sources = np.repeat(np.arange(len(views), dtype=np.int64), list(map(len, weights)))
 
     @cached_property
     def depth_step(self) -> float:
@@ -201,8 +211,9 @@ class FlatViews:
         total = self.weights @ np.log(likelihood.mean(axis=1))
         return float(total) / len(guess.placed), gradient
 
-    def _flatten(self, view: LineView, index: int) -> tuple[np.ndarray, tuple[np.ndarray, ...]]:
-        camera, crests = self._centred[index], view.crests
+    def _flatten(self, view: LineView, camera: np.ndarray) -> tuple[np.ndarray, ...]:
+        """Return the `excess` of one view, and the starts, directions and weights of its rays."""
+        crests = view.crests
         starts = back_project(camera, crests.positions)
         angles = angles_of(back_project(camera, crests.positions + crests.tangents) - starts)
         strengths = crests.strengths**2
@@ -219,8 +230,7 @@ class FlatViews:
         chosen = np.sort(order[np.searchsorted(np.cumsum(strengths[order]), quantiles)])
         weights = np.full(n_rays, min(length / max(n_rays, 1) / CORRELATED_PX, 1.0))
         starts[:, 2] = 1
-        sources = np.full(n_rays, index, np.int64)
-        return excess, (sources, starts[chosen], direction_indices(angles[chosen]), weights)
+        return excess, starts[chosen], direction_indices(angles[chosen]), weights
 
 
 def direction_indices(angles: np.ndarray) -> np.ndarray:

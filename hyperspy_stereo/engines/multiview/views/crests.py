@@ -7,7 +7,8 @@ from functools import cache, cached_property
 
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
-from scipy.spatial import cKDTree
+
+from hyperspy_stereo.runtime.compiled import compiled
 
 N_DIRECTIONS = 16  # in half a turn
 ACROSS_SIGMA_PX = 1.2  # of the filter that finds crests
@@ -16,6 +17,7 @@ FILTER_RADIUS_PX = 7
 FILTER_GAIN = 2.4  # which gives a certain line the strength 1
 MIN_STRENGTH = 0.12
 CHUNK_PIXELS = 4096
+CELL_PX = 4  # side of the cells by which crests are looked up
 PX_PER_RAD = 5.0  # a difference of direction counts as this distance
 
 
@@ -38,16 +40,55 @@ class Crests:
         """Return the nearest crest of a like direction; one that is too far has no strength."""
         if len(self.angles) == 0:
             return Crests(positions, angles, np.zeros(len(angles)))
-        keys = oriented_keys(positions, angles)
-        distances, nearest = self._tree.query(keys, distance_upper_bound=max_distance)
-        is_near = np.isfinite(distances)
-        nearest[~is_near] = 0
+        order, keys, firsts = self._cells
+        rows = np.full(len(angles), -1, np.int64)
+        _find_nearest(keys, firsts, oriented_keys(positions, angles), float(max_distance), rows)
+        is_near = rows >= 0
+        nearest = np.where(is_near, order[rows], 0)
         strengths = is_near * self.strengths[nearest]
         return Crests(self.positions[nearest], self.angles[nearest], strengths)
 
     @cached_property
-    def _tree(self) -> cKDTree:
-        return cKDTree(oriented_keys(self.positions, self.angles), balanced_tree=False)
+    def derived(self) -> dict:
+        """What was computed from these crests, by its settings; each fold needs it again."""
+        return {}
+
+    @cached_property
+    def _cells(self) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+        """The order of the crests by square cells, their keys in it, and the first of each cell."""
+        columns, rows = (self.positions.clip(0) // CELL_PX).astype(int).T
+        shape = rows.max() + 1, columns.max() + 2  # an empty cell ends each row
+        cells = np.ravel_multi_index((rows, columns), shape)
+        order = np.argsort(cells, kind="stable")
+        firsts = np.searchsorted(cells[order], np.arange(np.prod(shape))).reshape(shape)
+        return order, oriented_keys(self.positions, self.angles)[order], firsts
+
+
+@compiled(nogil=True, _nrt=False, error_model="numpy")
+def _find_nearest(
+    keys: np.ndarray, firsts: np.ndarray, wanted: np.ndarray, radius: float, nearest: np.ndarray
+) -> None:
+    """Write for each `wanted` key the row of the nearest of the `keys` within a radius."""
+    n_rows, n_columns = firsts.shape
+    for number in range(len(wanted)):
+        x, y = wanted[number, 0], wanted[number, 1]
+        if not (-radius < x < CELL_PX * n_columns + radius):
+            continue
+        if not (-radius < y < CELL_PX * n_rows + radius):
+            continue
+        left = min(max(int((x - radius) / CELL_PX), 0), n_columns - 1)
+        right = min(int((x + radius) / CELL_PX) + 1, n_columns - 1)
+        top = max(int((y - radius) / CELL_PX), 0)
+        bottom = min(int((y + radius) / CELL_PX) + 1, n_rows)
+        least = radius * radius
+        for row in range(top, bottom):
+            for crest in range(firsts[row, left], firsts[row, right]):
+                squared = 0.0
+                for axis in range(4):
+                    difference = keys[crest, axis] - wanted[number, axis]
+                    squared += difference * difference
+                if squared < least:
+                    least, nearest[number] = squared, crest
 
 
 def oriented_keys(positions: np.ndarray, angles: np.ndarray) -> np.ndarray:
