@@ -63,6 +63,7 @@ SUBJECTS = {
         "figures",
         "classes",
         "speed",
+        "stability",
         "batch",
         "lines",
         "calibration",

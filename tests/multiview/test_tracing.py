@@ -1,11 +1,14 @@
 """Crests, faces, poses and lines, on exact maps of lines."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 
 from hyperspy_stereo.engines.multiview.adjustment import adjust_lines
 from hyperspy_stereo.engines.multiview.cameras import project
 from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
+from hyperspy_stereo.engines.multiview.posing.bundle import guess_poses
 from hyperspy_stereo.engines.multiview.posing.placing import place_views
 from hyperspy_stereo.engines.multiview.posing.resection import resect
 from hyperspy_stereo.engines.multiview.slab import Slab, fit_slab
@@ -126,3 +129,13 @@ def test_the_nearest_crests_are_those_of_an_exhaustive_search():
     distances = np.linalg.norm(oriented_keys(positions, angles)[:, None] - keys, axis=2)
     expected = np.where(distances.min(axis=1) < 6, crests.strengths[distances.argmin(axis=1)], 0)
     np.testing.assert_array_equal(crests.find_nearest(positions, angles, 6).strengths, expected)
+
+
+def test_rounding_of_the_maps_does_not_move_the_poses(views):
+    rng = np.random.default_rng(0)
+    factors = 1 + 1e-6 * rng.normal(size=views[0].probability.shape).astype(np.float32)
+    rounded = [replace(view, probability=view.probability * factors) for view in views]
+    first, second = (
+        guess_poses(each, ROTATIONS, GROUPS, THICKNESSES_PX)[0] for each in (views, rounded)
+    )
+    np.testing.assert_allclose(first, second, atol=5e-5)

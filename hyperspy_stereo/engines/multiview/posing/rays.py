@@ -26,7 +26,7 @@ from hyperspy_stereo.engines.multiview.cameras import (
 from hyperspy_stereo.engines.multiview.slab import INCLINATION_SIGMA, Slab
 from hyperspy_stereo.engines.multiview.views.crests import angles_of
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 from hyperspy_stereo.runtime.threads import in_threads
 
 N_DIRECTIONS = 8
@@ -262,6 +262,29 @@ def map_excess(
     return in_view * (density - chance) / (chance + np.float32(MIN_DENSITY_PER_PX))
 
 
+@compiled_part(fastmath=True, _nrt=False, error_model="numpy", inline="always")
+def _spline(before, middle, after, offset):
+    """Return value and slope of a quadratic B-spline, `offset` cells from the middle one."""
+    slope, bend = (after - before) / 2, before + after - 2 * middle
+    return middle + bend / 8 + offset * (slope + offset * bend / 2), slope + offset * bend
+
+
+@compiled_part(fastmath=True, _nrt=False, error_model="numpy", inline="always")
+def _interpolate(grid, x, y):
+    """Return the value of a grid at a position, and its slopes along x and y.
+
+    The slopes of a bilinear interpolation jump between cells. A fit magnifies such jumps a
+    thousand times, so that rounding would decide which lines are found.
+    """
+    left, top = np.uint32(x - 0.5), np.uint32(y - 0.5)
+    along, down = x - left - 1, y - top - 1
+    upper = _spline(grid[top, left], grid[top, left + 1], grid[top, left + 2], along)
+    middle = _spline(grid[top + 1, left], grid[top + 1, left + 1], grid[top + 1, left + 2], along)
+    lower = _spline(grid[top + 2, left], grid[top + 2, left + 1], grid[top + 2, left + 2], along)
+    value, by_y = _spline(upper[0], middle[0], lower[0], down)
+    return value, _spline(upper[1], middle[1], lower[1], down)[0], by_y
+
+
 @compiled(nogil=True, fastmath=True, _nrt=False, error_model="numpy")
 def _weigh_rays(views, rays, chosen, depths, rates, likelihood, gradient):
     """Multiply the `likelihood` of some rays by each other view, and add up the `gradient`."""
@@ -279,19 +302,14 @@ def _weigh_rays(views, rays, chosen, depths, rates, likelihood, gradient):
             for step in range(len(depths)):
                 x = middle_x + depths[step] * (parallax[view, 0] - parallax[source, 0])
                 y = middle_y + depths[step] * (parallax[view, 1] - parallax[source, 1])
-                if not (0 <= x < last and 0 <= y < last):
+                if not (0.5 <= x < last - 0.5 and 0.5 <= y < last - 0.5):
                     rates[view, step, 0] = rates[view, step, 1] = 0
                     continue
-                column, row = np.uint32(x), np.uint32(y)
-                upper_rise = grid[row, column + 1] - grid[row, column]
-                lower_rise = grid[row + 1, column + 1] - grid[row + 1, column]
-                upper = grid[row, column] + (x - column) * upper_rise
-                lower = grid[row + 1, column] + (x - column) * lower_rise
-                factor = 1 + visibility[source, view] * (upper + (y - row) * (lower - upper))
+                value, by_x, by_y = _interpolate(grid, x, y)
+                factor = 1 + visibility[source, view] * value
                 likelihood[ray, step] *= factor
                 rate = visibility[source, view] / factor
-                rates[view, step, 0] = rate * (upper_rise + (y - row) * (lower_rise - upper_rise))
-                rates[view, step, 1] = rate * (lower - upper)
+                rates[view, step, 0], rates[view, step, 1] = rate * by_x, rate * by_y
         total = 0.0
         for step in range(len(depths)):
             total += likelihood[ray, step]
