@@ -172,7 +172,7 @@ class Job:
 
 def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
     """Find the lines in the files of a job, or in a `scan` that is loaded already."""
-    from hyperspy_stereo import warning_classes
+    from hyperspy_stereo.records import warning_classes
 
     log = warning_classes.WarningLog()
     # They stand in the result and its report. Others' notices mean nothing on a command line.
