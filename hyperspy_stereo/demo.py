@@ -30,8 +30,8 @@ from hyperspy_stereo.runtime.progress import running_clock
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.stereo_pair import StereoPair
     from hyperspy_stereo.simulation.scoring import Score, TrueFoil
     from hyperspy_stereo.simulation.truth import ScanTruth

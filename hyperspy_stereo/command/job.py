@@ -20,7 +20,7 @@ from hyperspy_stereo.series.reading.sheets.cells import (
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.lines.contrast_match import Match
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 

@@ -19,8 +19,8 @@ from hyperspy_stereo.records.warning_classes import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 SHARED_OPTIONS = (
     *("crystal", "defocus_sign", "flip", "clean", "beam_energy", "thickness"),

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.evidence import BurgersEvidence
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 
 @dataclass(frozen=True)

@@ -63,6 +63,8 @@ MOVED = {
     "lines.light_field.field_map": "lines.record.field_map",
     "lines.line_width": "lines.detection.line_width",
     "lines.linking": "tracking.lines",
+    "lines.network": "signals.results.network",
+    "lines.network.drawn_along": "lines.line_set.drawn_along",
     "lines.network_detector": "lines.detection.neural_detector",
     "lines.points": "geometry.points",
     "lines.published_matcher": "legacy.scm_matcher",

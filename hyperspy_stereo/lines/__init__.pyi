@@ -1,6 +1,7 @@
 import hyperspy_stereo.image.ridge_detector
 import hyperspy_stereo.legacy.scm_matcher
 import hyperspy_stereo.legacy.scm_net
+import hyperspy_stereo.signals.results.network
 
 from .matches import CurveMatch as CurveMatch
 from .matches import MatchedLines as MatchedLines
@@ -8,8 +9,8 @@ from .matches import MatchSettings as MatchSettings
 from .matches import MatchStatus as MatchStatus
 from .matches import ViewPoints as ViewPoints
 from .matching.match import match_views as match_views
-from .network import DislocationNetwork as DislocationNetwork
 
+DislocationNetwork = hyperspy_stereo.signals.results.network.DislocationNetwork
 load_network = hyperspy_stereo.legacy.scm_matcher.load_network
 raw_disparity = hyperspy_stereo.legacy.scm_matcher.raw_disparity
 refine_disparity = hyperspy_stereo.legacy.scm_matcher.refine_disparity

@@ -10,7 +10,7 @@ from hyperspy_stereo.geometry.views import parallax_axis
 from hyperspy_stereo.image.boundary_bands import MAX_ANGLE_DEG, find_boundary_bands
 from hyperspy_stereo.image.straight_lines import on_long_straight_lines
 from hyperspy_stereo.lines.detected_views import DetectedViews
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines
 from hyperspy_stereo.lines.selection import selected_part
 
 # Fraction of a boundary's length along which lines must run. Less is a pile-up in front of it.
@@ -21,7 +21,7 @@ MIN_REMAINDER_PX = 25.0  # what is left of a line that was mostly a boundary
 MAX_CROSS_PARALLAX = 0.1
 
 
-def without_boundaries(network: DislocationNetwork, views: DetectedViews) -> DislocationNetwork:
+def without_boundaries(network: AnyLines, views: DetectedViews) -> AnyLines:
     """Return the network without the stretches that run along a boundary."""
     if views.boundary is None or network.n_lines == 0:
         return network

@@ -22,7 +22,7 @@ from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 @dataclass(frozen=True)
@@ -41,15 +41,13 @@ MISSED_INVISIBLE = 0.5  # of the lines with g.b = 0; a series of scans finds the
 MIN_VISIBLE_FRACTION = 0.3  # a reflection that hides the usual vectors says little of all lines
 
 
-def network_density(
-    network: DislocationNetwork, is_chosen: np.ndarray | None = None
-) -> tuple[float, float]:
+def network_density(network: LineSet, is_chosen: np.ndarray | None = None) -> tuple[float, float]:
     """Density of all or some lines (L,), and its 1-sigma; NaN if the volume is not known."""
     density, of_count, of_thickness = _density_with_errors(network, is_chosen)
     return density, density * float(np.hypot(of_count, of_thickness))
 
 
-def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, float]:
+def density_of_all_lines(network: LineSet) -> tuple[float, float, float]:
     """See `DislocationNetwork.density_of_all_lines`."""
     visible = visible_fraction_of(network)
     if visible is None or not is_of_scans(network) or series_entry(network, "why_no_interval"):
@@ -68,18 +66,18 @@ def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, flo
     return estimate, estimate / factor, estimate * factor
 
 
-def sampling_error(network: DislocationNetwork) -> float:
+def sampling_error(network: LineSet) -> float:
     """Return the relative sigma by which other areas of this size differ, by counting alone."""
     return _density_with_errors(network)[1]
 
 
-def is_of_scans(network: DislocationNetwork) -> bool:
+def is_of_scans(network: LineSet) -> bool:
     """Return whether lines were traced in the light field of one scan, or fitted to a series."""
     is_combined = "Reflections" in network.provenance.get("Stereo", {})
     return thickness_by_network(network) is not None and not is_combined
 
 
-def visible_fraction_of(network: DislocationNetwork) -> float | None:
+def visible_fraction_of(network: LineSet) -> float | None:
     """Return the fraction of all lines that the reflections of a network show, if known."""
     stereo = network.provenance.get("Stereo", {})
     record = stereo.get("Series") or stereo.get("Refinement") or stereo.get("Crystal") or {}
@@ -87,7 +85,7 @@ def visible_fraction_of(network: DislocationNetwork) -> float | None:
     return visible if visible >= MIN_VISIBLE_FRACTION else None
 
 
-def searched_volume(network: DislocationNetwork) -> tuple[float, float]:
+def searched_volume(network: LineSet) -> tuple[float, float]:
     """Return the volume in which lines are counted, and its relative error; NaN if unknown."""
     image, scan = network.image_shape, network.scan_shape
     if image is not None:
@@ -112,7 +110,7 @@ def searched_volume(network: DislocationNetwork) -> tuple[float, float]:
 
 
 def _density_with_errors(
-    network: DislocationNetwork, is_chosen: np.ndarray | None = None
+    network: LineSet, is_chosen: np.ndarray | None = None
 ) -> tuple[float, float, float]:
     """Return the density, and its relative errors by the number of lines and by the thickness."""
     volume, of_thickness = searched_volume(network)
@@ -129,7 +127,7 @@ def _density_with_errors(
     return density, float(np.linalg.norm(each) / (density or 1.0)), of_thickness
 
 
-def counted_points(network: DislocationNetwork) -> np.ndarray:
+def counted_points(network: LineSet) -> np.ndarray:
     """Return which points count for the density; other reflections add some beyond its volume."""
     shape = network.scan_shape or network.image_shape
     if network.series is not None:
@@ -146,12 +144,12 @@ def counted_points(network: DislocationNetwork) -> np.ndarray:
     return is_in_fields(xy[:, None], np.array([shape]))
 
 
-def measured_thickness(network: DislocationNetwork) -> tuple[float, float] | None:
+def measured_thickness(network: LineSet) -> tuple[float, float] | None:
     """Return the distance of faces that the recording itself shows, and its 1-sigma."""
     return thickness_by_network(network) or thickness_by_texture(network)
 
 
-def thickness_by_texture(network: DislocationNetwork) -> tuple[float, float] | None:
+def thickness_by_texture(network: LineSet) -> tuple[float, float] | None:
     """Return the distance of the two planes in which the texture of a tilted pair lies."""
     record = network.provenance.get("Stereo", {}).get("Reconstruction", {})
     if "face_distance" not in record:
@@ -159,7 +157,7 @@ def thickness_by_texture(network: DislocationNetwork) -> tuple[float, float] | N
     return record["face_distance"], record["face_distance_error"]
 
 
-def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:
+def thickness_by_network(network: LineSet) -> tuple[float, float] | None:
     """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma.
 
     For a series it is the thickness between the fitted faces.
@@ -170,12 +168,12 @@ def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | N
     return (record["thickness"], record["thickness_error"]) if "thickness" in record else None
 
 
-def has_fitted_faces(network: DislocationNetwork) -> bool:
+def has_fitted_faces(network: LineSet) -> bool:
     """Return whether a series has recorded its thickness, which those of version 0.5 have not."""
     return series_entry(network, "thickness_nm") is not None
 
 
-def _thickness_of_series(network: DislocationNetwork) -> tuple[float, float] | None:
+def _thickness_of_series(network: LineSet) -> tuple[float, float] | None:
     record = series_record(network)
     if network.units in METRES:
         units_per_nm = METRES["nm"] / METRES[network.units]
@@ -187,7 +185,7 @@ def _thickness_of_series(network: DislocationNetwork) -> tuple[float, float] | N
     return units_per_nm * record["thickness_nm"], units_per_nm * error_nm
 
 
-def has_fitted_thickness(network: DislocationNetwork) -> bool:
+def has_fitted_thickness(network: LineSet) -> bool:
     """Return whether the thickness of a network is that of ``s.refine()``, and not a user's."""
     fitted_nm = network.provenance.get("Stereo", {}).get("Refinement", {}).get("thickness_nm")
     if fitted_nm is None or network.units not in METRES:
@@ -196,7 +194,7 @@ def has_fitted_thickness(network: DislocationNetwork) -> bool:
     return bool(np.isclose(thickness_nm, fitted_nm))
 
 
-def shows_thickness(network: DislocationNetwork) -> bool:
+def shows_thickness(network: LineSet) -> bool:
     """Whether the thickness is known, or the lines spread in depth by more than their errors."""
     if network.foil_thickness_error is not None or measured_thickness(network):
         return True

@@ -21,7 +21,7 @@ from hyperspy_stereo.records.warning_classes import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 # px from a line within which a click means it.
 REACH = 12.0
@@ -37,7 +37,7 @@ class EditedViews:
     azimuth: float = 0.0  # of the Kikuchi line in the views, degrees
 
 
-def line_at(network: DislocationNetwork, views: EditedViews, place: ArrayLike) -> tuple[int, int]:
+def line_at(network: LineSet, views: EditedViews, place: ArrayLike) -> tuple[int, int]:
     """Number of the line nearest to a place (x, y) in the first view, px, and of its point."""
     x, y = np.asarray(place, dtype=float)
     if network.n_lines:
@@ -77,8 +77,8 @@ def ridge_path(image: np.ndarray, start: ArrayLike, end: ArrayLike) -> np.ndarra
 
 
 def with_drawn_line(
-    network: DislocationNetwork, views: EditedViews, start: ArrayLike, end: ArrayLike
-) -> DislocationNetwork:
+    network: AnyLines, views: EditedViews, start: ArrayLike, end: ArrayLike
+) -> AnyLines:
     """Add the line that the first view shows between two places, at the depth of all views."""
     path = ridge_path(views.images[0], start, end)
     depth = network.points[:, 2] / network.pixel_size
@@ -105,8 +105,8 @@ def with_drawn_line(
 
 
 def with_joined_lines(
-    network: DislocationNetwork, views: EditedViews, first: ArrayLike, second: ArrayLike
-) -> DislocationNetwork:
+    network: AnyLines, views: EditedViews, first: ArrayLike, second: ArrayLike
+) -> AnyLines:
     """Join the two lines whose ends are nearest to two places in the first view."""
     starts = np.flatnonzero(np.diff(network.line_index, prepend=-1))
     ends = np.concatenate([starts, np.append(starts[1:], len(network.points)) - 1])
@@ -140,12 +140,12 @@ def with_joined_lines(
 
 
 def _fitted(
-    network: DislocationNetwork,
+    network: AnyLines,
     views: EditedViews,
     points: np.ndarray,
     sigma: np.ndarray,
     confidence: np.ndarray,
-) -> DislocationNetwork:
+) -> AnyLines:
     """The network with one more line, whose depth alone is fitted."""
     number = network.n_lines
     more = network.replaced(

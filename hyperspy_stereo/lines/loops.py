@@ -30,7 +30,7 @@ from hyperspy_stereo.records.summaries import format_length, format_with_error
 from hyperspy_stereo.runtime.code_pages import printable
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # A loop is small below either diameter; up to the second, the U-Net reads it as a spot.
 MAX_DIAMETER_NM = 25.0
@@ -97,7 +97,7 @@ class SmallLoops:
         return printable(f"<SmallLoops, {figures or 'none'}>")
 
 
-def measure_diameters(network: DislocationNetwork) -> tuple[np.ndarray, np.ndarray]:
+def measure_diameters(network: LineSet) -> tuple[np.ndarray, np.ndarray]:
     """Return the diameter (L,) of each closed line and, for small loops of scans, its error."""
     diameters = np.array([loop_diameter(line) for line in network.lines], float)
     is_of_scan = is_from_light_field(network.provenance.get("Stereo", {}))
@@ -110,7 +110,7 @@ def measure_diameters(network: DislocationNetwork) -> tuple[np.ndarray, np.ndarr
     return diameters, errors * diameters
 
 
-def measure_small_loops(network: DislocationNetwork, max_diameter: float | None) -> SmallLoops:
+def measure_small_loops(network: LineSet, max_diameter: float | None) -> SmallLoops:
     """See `DislocationNetwork.small_loops`."""
     if max_diameter is None:
         has_fitted_loops = np.isin(line_roles(network), LOOPS).any()
@@ -163,9 +163,7 @@ def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:
     ]
 
 
-def _tabulate_loops(
-    network: DislocationNetwork, lines: np.ndarray, diameters: np.ndarray
-) -> pd.DataFrame:
+def _tabulate_loops(network: LineSet, lines: np.ndarray, diameters: np.ndarray) -> pd.DataFrame:
     frame, labels, roles = network.crystal_frame, labels_of(network), line_roles(network)
     answers = [Answer()] * network.n_lines
     if network.series is not None and len(lines):
@@ -187,9 +185,7 @@ def _tabulate_loops(
     return pd.DataFrame(rows, columns=columns)
 
 
-def _tabulate_classes(
-    network: DislocationNetwork, table: pd.DataFrame, is_small: np.ndarray
-) -> pd.DataFrame:
+def _tabulate_classes(network: LineSet, table: pd.DataFrame, is_small: np.ndarray) -> pd.DataFrame:
     names = list_classes(network) if network.series is not None and len(table) else []
     rows = []
     for name in [*names, UNDECIDED]:
@@ -203,7 +199,7 @@ def _tabulate_classes(
     return pd.DataFrame(rows, columns=columns)
 
 
-def _spot_diameter(network: DislocationNetwork) -> float:
+def _spot_diameter(network: LineSet) -> float:
     of_spots = MAX_DIAMETER_PX * fitted_pixel_size(network)
     if network.units not in METRES:
         return of_spots
@@ -223,7 +219,7 @@ def _average_diameters(
     return mean, float(np.hypot(sampling_error, shared_error))
 
 
-def _count_per_volume(network: DislocationNetwork, is_chosen: np.ndarray) -> tuple[float, float]:
+def _count_per_volume(network: LineSet, is_chosen: np.ndarray) -> tuple[float, float]:
     """Return the number of some lines per volume; one that is mostly outside does not count."""
     volume, relative_error = searched_volume(network)
     volume *= METRES.get(network.units, 1.0) ** 3

@@ -31,7 +31,7 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 
 SUFFIXES = (".vtp", ".csv", ".npz")
@@ -55,7 +55,7 @@ SAMPLE_BYTES = 4096  # of an array, which tell whether it is worth compressing i
 MAX_COMPRESSED_FRACTION = 0.4
 
 
-def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
+def save_network(network: LineSet, path: str | Path, overwrite: bool = True) -> Path:
     """Write a network to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
     kinds.LINES.check_target(path)
@@ -67,7 +67,7 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
     return path
 
 
-def load_network(cls: type[DislocationNetwork], path: str | Path) -> DislocationNetwork:
+def load_network(cls: type[AnyLines], path: str | Path) -> AnyLines:
     """Read a network that :func:`save_network` wrote."""
     path, suffix = path_to_read(path, SUFFIXES)
     with whole_file(path, "network file written by DislocationNetwork.save"):
@@ -78,16 +78,14 @@ def load_network(cls: type[DislocationNetwork], path: str | Path) -> Dislocation
         return network_from_bytes(cls, path.read_bytes())
 
 
-def network_to_bytes(
-    network: DislocationNetwork, with_images: bool = False, fast: bool = False
-) -> bytes:
+def network_to_bytes(network: LineSet, with_images: bool = False, fast: bool = False) -> bytes:
     """Return a network as an ``.npz``; `fast` saves most of the time, and takes some more room."""
     arrays, meta = network_state(network, with_images)
     compress = _compress_fast if fast else _compress
     return compress({"metadata": np.array(json.dumps(meta)), **arrays})
 
 
-def network_from_bytes(cls: type[DislocationNetwork], raw: bytes) -> DislocationNetwork:
+def network_from_bytes(cls: type[AnyLines], raw: bytes) -> AnyLines:
     """Undo `network_to_bytes`."""
     arrays = _arrays_of(raw)
     meta = json.loads(str(arrays.pop("metadata")))
@@ -96,7 +94,7 @@ def network_from_bytes(cls: type[DislocationNetwork], raw: bytes) -> Dislocation
 
 
 def network_state(
-    network: DislocationNetwork, with_images: bool = False
+    network: LineSet, with_images: bool = False
 ) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     """Everything a network holds: arrays by name, and metadata that JSON can write."""
     arrays = {
@@ -124,8 +122,8 @@ def network_state(
 
 
 def _from_state(
-    cls: type[DislocationNetwork], arrays: dict[str, np.ndarray], meta: dict[str, Any]
-) -> DislocationNetwork:
+    cls: type[AnyLines], arrays: dict[str, np.ndarray], meta: dict[str, Any]
+) -> AnyLines:
     network = cls(
         arrays["points"].reshape(-1, 3),
         arrays["line"],
@@ -182,7 +180,7 @@ def _arrays_of(raw: bytes) -> dict[str, np.ndarray]:
     return arrays
 
 
-def _to_vtp(network: DislocationNetwork) -> str:
+def _to_vtp(network: LineSet) -> str:
     arrays, meta = network_state(network)
     point_arrays = {name: arrays.pop(name) for name in ROW_ARRAYS}
     points = point_arrays.pop("points")
@@ -205,7 +203,7 @@ def _to_vtp(network: DislocationNetwork) -> str:
     return write_vtp(points, point_arrays, arrays, texts)
 
 
-def _describe_vectors(network: DislocationNetwork, treatment: str) -> str:
+def _describe_vectors(network: LineSet, treatment: str) -> str:
     """Return what a reader of a file must know of the signs; see `describe_open_signs`."""
     open_signs = describe_open_signs(network, treatment)
     return " ".join([describe_signs(network), "The convention is FS/RH.", *open_signs])
@@ -242,7 +240,7 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     return arrays, meta
 
 
-def _to_csv(network: DislocationNetwork) -> str:
+def _to_csv(network: LineSet) -> str:
     """Rows of points; what has no column as text lines at the end."""
     arrays, meta = network_state(network)
     rows = {name: arrays.pop(name) for name in ROW_ARRAYS}
@@ -266,7 +264,7 @@ def _to_csv(network: DislocationNetwork) -> str:
     return table_text(meta, columns, blob, "all that has no column (base64 of an .npz)")
 
 
-def _from_csv(cls: type[DislocationNetwork], path: Path) -> DislocationNetwork:
+def _from_csv(cls: type[AnyLines], path: Path) -> AnyLines:
     text = TextTable(path)
     check_format(text.description, FORMAT, VERSION)
     text.check_end(is_marked=text.description["version"] > 1)

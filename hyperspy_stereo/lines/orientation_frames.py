@@ -17,14 +17,14 @@ from hyperspy_stereo.crystal.text import crystal_of_text
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # Of an orientation from what the lines know of it, in degrees: up to the first it is as good as
 # exact, and beyond the second it is another one.
 EXACT_DEG, CONTRADICTING_DEG = 6.0, 15.0
 
 
-def in_views(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+def in_views(foil: FoilOrientation, network: LineSet) -> FoilOrientation:
     """Return an orientation in the frame of a network's points.
 
     One that does not state its frame is taken in that of the views, unless it fits the Kikuchi band
@@ -47,7 +47,7 @@ def in_views(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientat
     return readings[frame]
 
 
-def in_scan(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+def in_scan(foil: FoilOrientation, network: LineSet) -> FoilOrientation:
     """Return an orientation in the frame of the scan of a network; see `in_views`."""
     CrystalFrame.of_foil(foil)
     frame, geometry = foil.frame or "scan", network.view_geometry
@@ -62,7 +62,7 @@ def _about_beam(foil: FoilOrientation, degrees: float, frame: str) -> FoilOrient
     return rotated_foil(foil, Rotation.from_euler("z", degrees, degrees=True).as_matrix(), frame)
 
 
-def _error(foil: FoilOrientation, network: DislocationNetwork) -> float:
+def _error(foil: FoilOrientation, network: LineSet) -> float:
     """Return by how many degrees an orientation in the views contradicts the lines."""
     if network.crystal_frame is None:
         return _off_band(foil)
@@ -90,7 +90,7 @@ def _likelier_frame(errors: dict[str, float], usual: str, scan_angle: float) -> 
     return usual
 
 
-def measured_orientation(network: DislocationNetwork) -> FoilOrientation:
+def measured_orientation(network: LineSet) -> FoilOrientation:
     """Return the orientation that a series has measured, in the frame of its points."""
     series, frame = network.series, network.crystal_frame
     if series is None or frame is None:

@@ -13,12 +13,12 @@ from hyperspy_stereo.geometry.views import parallax_axis, stereo_angle
 from hyperspy_stereo.lines.boundary_lines import without_boundaries
 from hyperspy_stereo.lines.detected_views import DetectedViews, ViewSet, sets_to_match
 from hyperspy_stereo.lines.fit.error_bars import with_tilt_errors
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.matches import MatchedLines
 from hyperspy_stereo.lines.matching.combining import join_networks, network_from_matches
 from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_existence
 from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
 from hyperspy_stereo.lines.matching.match import match_views
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,
@@ -43,7 +43,7 @@ def reconstruct_lines(
     refine: str | None = "auto",
     show_progressbar: bool = False,
     tracer: Tracer | None = None,
-) -> DislocationNetwork:
+) -> LineSet:
     """Match the lines of all views, combine what pairs of views show, and fit it to all images.
 
     A `tracer` takes the place of the matcher, and its depths are fitted only on request.
@@ -87,7 +87,7 @@ def _match(
     min_confidence: float,
     min_length: float | None,
     tracer: Tracer | None,
-) -> DislocationNetwork:
+) -> LineSet:
     """Return the lines that one set of views shows."""
     seen, shape = views.seen, views.lines.shape[1:]
     # Tilted views that disagree at their edges for being foreshortened are matched as inclined rays
@@ -118,15 +118,13 @@ def _match(
         for reason in chance_warnings(matches, shape, disparity_range):
             warnings.warn(reason, AlignmentWarning, stacklevel=4)
     matches = [with_doubtful_stretches(match, min_confidence) for match in matches]
-    network = network_from_matches(
-        DislocationNetwork, matches, part, None, min_confidence, min_length
-    )
+    network = network_from_matches(LineSet, matches, part, None, min_confidence, min_length)
     return network.replaced(geometry="tilt") if uneven else network
 
 
 def _fit(
-    network: DislocationNetwork, views: DetectedViews, images: np.ndarray, show_progressbar: bool
-) -> DislocationNetwork:
+    network: AnyLines, views: DetectedViews, images: np.ndarray, show_progressbar: bool
+) -> AnyLines:
     """Fit the depths of the lines to the images of all views."""
     incidence = views.seen.incidence
     if views.groups is not None:
@@ -153,7 +151,7 @@ def _source_images(views: DetectedViews, matched: ViewSet) -> SourceImages | Non
     return SourceImages.of_views(images, lines, boundary, matched.incidence[outer], views.inside)
 
 
-def _warn_if_too_deep(network: DislocationNetwork, side_px: int) -> None:
+def _warn_if_too_deep(network: LineSet, side_px: int) -> None:
     width = side_px * network.pixel_size
     span = np.ptp(np.percentile(network.points[:, 2], (5, 95))) if network.n_lines else 0.0
     if span > MAX_DEPTH_PER_WIDTH * width:

@@ -16,12 +16,10 @@ from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 from hyperspy_stereo.runtime.lazy import elsewhere
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 
-def selected_part(
-    network: DislocationNetwork, points: ArrayLike, reason: str = "taken out"
-) -> DislocationNetwork:
+def selected_part(network: AnyLines, points: ArrayLike, reason: str = "taken out") -> AnyLines:
     """The network of chosen points.
 
     A line that loses points in its middle becomes two; single points are left out, as they are no
@@ -83,7 +81,7 @@ def selected_part(
     return part_of_network
 
 
-def selected_lines(network: DislocationNetwork, lines: ArrayLike) -> DislocationNetwork:
+def selected_lines(network: AnyLines, lines: ArrayLike) -> AnyLines:
     """Return the network of the lines with some indices, which keep their numbers."""
     part = selected_part(network, np.isin(network.line_index, lines))
     labels = labels_of(network)
@@ -91,7 +89,7 @@ def selected_lines(network: DislocationNetwork, lines: ArrayLike) -> Dislocation
     return part
 
 
-def lines_in_space(network: DislocationNetwork, wanted: str) -> DislocationNetwork:
+def lines_in_space(network: AnyLines, wanted: str) -> AnyLines:
     """Return the lines that have a depth; refuse what is `wanted` of images without tilts."""
     require_depths(network, wanted)
     is_depthless = find_depthless_lines(network)
@@ -99,7 +97,7 @@ def lines_in_space(network: DislocationNetwork, wanted: str) -> DislocationNetwo
 
 
 def tally_rejected(
-    network: DislocationNetwork, kept: np.ndarray, reason: str = "taken out"
+    network: LineSet, kept: np.ndarray, reason: str = "taken out"
 ) -> dict[str, tuple[int, float]]:
     """Return the points and the length for each reason, if only some points (N,) are `kept`."""
     # Points and length along the image move from "kept" to the row of the reason.

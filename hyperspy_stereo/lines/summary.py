@@ -59,7 +59,7 @@ from hyperspy_stereo.records.summaries import (
 from hyperspy_stereo.records.warning_classes import doubts_of, warnings_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # Rows of `DislocationNetwork.rejected` for what became lines; the second is of light fields only.
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
@@ -85,7 +85,7 @@ FINDINGS = {
 }
 
 
-def agreement_of_halves(network: DislocationNetwork) -> float | None:
+def agreement_of_halves(network: LineSet) -> float | None:
     """Fraction of the length that both halves of a light field's electrons show; else None."""
     if UNCONFIRMED not in network._rejected or network.n_lines == 0:
         return None
@@ -93,7 +93,7 @@ def agreement_of_halves(network: DislocationNetwork) -> float | None:
     return confirmed / max(confirmed + unconfirmed, 1e-300)
 
 
-def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def summary_figures(network: LineSet) -> list[tuple[str, str]]:
     """Names and values of the key figures."""
     units = network.units
     if network.n_lines == 0:
@@ -172,13 +172,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
-def _name_origin_of_depth(network: DislocationNetwork) -> str:
+def _name_origin_of_depth(network: LineSet) -> str:
     stereo = network.provenance.get("Stereo", {})
     is_of_one_scan = network.series is None and is_from_light_field(stereo)
     return " from the focus" if is_of_one_scan else ""
 
 
-def _doubt_figures(network: DislocationNetwork, has_estimate: bool) -> list[tuple[str, str]]:
+def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]]:
     """Return the doubts that void the depths, to stand right below the estimates."""
     flags = doubts_of(network)
     doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
@@ -186,7 +186,7 @@ def _doubt_figures(network: DislocationNetwork, has_estimate: bool) -> list[tupl
     return [("in doubt", ", and ".join(doubts) + consequence)] if doubts else []
 
 
-def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return the key figures of images without tilts."""
     n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
     n_sets = sum(len(answer.vectors) > 0 for answer in list_answers(network)) - n_vectors
@@ -214,7 +214,7 @@ def _planar_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     ]
 
 
-def _unplaced_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _unplaced_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return the images that are not placed, and how many of the lines are theirs."""
     if not (names := name_unplaced_images(network)):
         return []
@@ -224,14 +224,14 @@ def _unplaced_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return [("not placed", f"{', '.join(names)}; {lines}, and count for no density")]
 
 
-def _class_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _class_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return the number of lines in each class, if there are several."""
     counts = Counter(answer.vector_class for answer in list_answers(network))
     parts = [f"{counts[name]} lines of {name}" for name in list_classes(network) if counts[name]]
     return [("classes", ", ".join(parts))] if len(parts) > 1 else []
 
 
-def _depthless_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _depthless_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return how much of what tilted images show has got no depth."""
     if (is_depthless := find_depthless_lines(network)).any():
         length = format_length(network.line_lengths[is_depthless].sum(), network.units)
@@ -244,7 +244,7 @@ def _depthless_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return [("without a depth", text)]
 
 
-def _finding_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _finding_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return the fault candidates and boundaries of a series, and what was set aside."""
     n_sheets = Counter(each.kind for each in list_sheets(network))
     n_lines = Counter(line_roles(network).tolist())
@@ -265,7 +265,7 @@ def _finding_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
-def _describe_images(network: DislocationNetwork) -> tuple[str, str]:
+def _describe_images(network: LineSet) -> tuple[str, str]:
     modes = Counter(series_entry(network, "mode"))
     images = ", ".join(f"{count} {mode}" for mode, count in modes.items())
     if len(left_out := series_entry(network, "left_out", ())):
@@ -273,7 +273,7 @@ def _describe_images(network: DislocationNetwork) -> tuple[str, str]:
     return "images", images
 
 
-def _describe_thickness(network: DislocationNetwork) -> str:
+def _describe_thickness(network: LineSet) -> str:
     thickness = network.foil_thickness
     error = thickness * searched_volume(network)[1]
     if network.series is None or not error > 0:
@@ -282,7 +282,7 @@ def _describe_thickness(network: DislocationNetwork) -> str:
     return f"{thickness:.{decimals}f} ± {error:.{decimals}f} {network.units}"
 
 
-def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:
     """Return what is to be said of the lines that the reflections of scans hide."""
     if not is_of_scans(network):
         return []
@@ -307,7 +307,7 @@ def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
-def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _series_figures(network: LineSet) -> list[tuple[str, str]]:
     series = network.series
     assert series is not None and network.burgers is not None
     record = network.provenance["Stereo"]["Series"]
@@ -360,14 +360,14 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
-def were_junctions_sought(network: DislocationNetwork) -> bool:
+def were_junctions_sought(network: LineSet) -> bool:
     """Return whether a series could find junctions; a geometry needs vectors for that."""
     assert network.series is not None
     n_directions = int(np.linalg.matrix_rank(network.series.reflections))
     return n_directions >= 2 or not is_by_geometry(network)
 
 
-def _describe_reflections(network: DislocationNetwork) -> tuple[str, str]:
+def _describe_reflections(network: LineSet) -> tuple[str, str]:
     """Return each g once, with the contrast that is explained in its recordings, if fitted."""
     record = series_record(network)
     if "explained" not in record:
@@ -379,7 +379,7 @@ def _describe_reflections(network: DislocationNetwork) -> tuple[str, str]:
     return "reflections (contrast explained)", ", ".join(parts)
 
 
-def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+def _loop_figures(network: LineSet) -> list[tuple[str, str]]:
     figures = []
     diameters = np.array([loop_diameter(line) for line in network.lines])
     if len(diameters := diameters[np.isfinite(diameters)]):
@@ -390,7 +390,7 @@ def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     return figures
 
 
-def summary_text(network: DislocationNetwork) -> str:
+def summary_text(network: LineSet) -> str:
     """The figures for ``repr``; short ones share a line."""
     rows: list[str] = []
     for name, value in summary_figures(network):
@@ -401,6 +401,6 @@ def summary_text(network: DislocationNetwork) -> str:
     return "\n  ".join(["<DislocationNetwork", *rows]) + ">"
 
 
-def summary_html(network: DislocationNetwork, picture: bytes | None = None) -> str:
+def summary_html(network: LineSet, picture: bytes | None = None) -> str:
     """Return a small table for notebooks, beside a PNG `picture` and above all warnings."""
     return html_card("DislocationNetwork", summary_figures(network), picture, warnings_of(network))

@@ -14,7 +14,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import arc_length
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class FoilSurfaces:
     reliable: bool
 
 
-def foil_from_threading_lines(network: DislocationNetwork) -> FoilSurfaces:
+def foil_from_threading_lines(network: LineSet) -> FoilSurfaces:
     """Find the surfaces of the foil from lines that end at both of them.
 
     Ends are compared in depth: the pair of surfaces is taken at which most lines end. Images fade
@@ -132,7 +132,7 @@ def foil_from_threading_lines(network: DislocationNetwork) -> FoilSurfaces:
     )
 
 
-def _ends(network: DislocationNetwork, line: int) -> tuple[list[float], list[float]] | None:
+def _ends(network: LineSet, line: int) -> tuple[list[float], list[float]] | None:
     """Depths (lower, upper) of the ends of a line, and their sigmas; None if the border cuts it."""
     own = network.line_index == line
     points, sigma = network.points[own] / network.pixel_size, network.sigma[own]
@@ -174,7 +174,7 @@ def _surface(ends: np.ndarray, sigma: np.ndarray, outwards: int) -> tuple[float,
     return mean + outwards * scatter, float(np.hypot(own, scatter))
 
 
-def reliable_surfaces(network: DislocationNetwork) -> FoilSurfaces | None:
+def reliable_surfaces(network: LineSet) -> FoilSurfaces | None:
     """Return the surfaces where enough lines thread the foil, and hardly any lies beyond them."""
     if network.n_lines < LIMITS.fewest or network.image_shape is None:
         return None

@@ -12,12 +12,12 @@ from hyperspy_stereo.geometry.volume_ridges import background_of, ridge_offsets
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 COLUMNS = ("line", "length", "on_ridge", "distance", "depth", "sideways", "sigma")
 
 
-def compare_with_tomogram(network: DislocationNetwork, tomogram: Any) -> pd.DataFrame:
+def compare_with_tomogram(network: LineSet, tomogram: Any) -> pd.DataFrame:
     """Return the table that `DislocationNetwork.compare` describes."""
     import pandas as pd
 

@@ -548,6 +548,12 @@ class ParticleCloud(Calibrated, WithProvenance):
         log = WarningLog()
         return log.added_to(load_cloud(cls, path), "load")
 
+    def report(self, path: str | Path) -> Path:
+        """Write one ``.html`` page with figures, tables, warnings, methods and what to cite."""
+        from hyperspy_stereo.plotting.report.page import write_report
+
+        return write_report(self, path)
+
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:
         """Show the particles as balls of their radius in the slab.
 

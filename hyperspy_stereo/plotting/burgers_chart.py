@@ -15,7 +15,7 @@ from hyperspy_stereo.plotting.scene import UNNAMED
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 LABEL_COLUMNS = 2.6  # width of the column of vectors, in columns of numbers
 MIN_ROWS = 12  # so that a short table is not stretched

@@ -16,7 +16,7 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal
 from hyperspy_stereo.records.summaries import format_with_error
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 
 def stereographic(directions: ArrayLike) -> np.ndarray:

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.widgets.view3d import View3D
 
 DEFAULT_SIZE = (640, 480)  # px

@@ -36,8 +36,8 @@ from hyperspy_stereo.plotting.style import (
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.lines.series.record import Series
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_LANCZOS_PX = 300  # a larger image is hardly enlarged, and takes long to filter
 REFOCUSED_PERCENTILES = (0.05, 99.9)  # little is clipped: a few small particles keep their shape

@@ -75,16 +75,6 @@ class WithProvenance:
             self._provenance = DictionaryTreeBrowser(self.provenance)
         return self._provenance
 
-    def report(self, path: str | Path) -> Path:
-        """Write one ``.html`` page with figures, tables, warnings, methods and what to cite."""
-        from hyperspy.api import preferences
-
-        from hyperspy_stereo.plotting.report.page import write_report
-        from hyperspy_stereo.runtime.progress import running_clock
-
-        with running_clock("Writing the report", preferences.General.show_progressbar):
-            return write_report(self, path)
-
     @property
     def provenance(self) -> dict[str, Any]:
         """A copy of :attr:`metadata` as plain values; assigning to it replaces the record."""

@@ -9,10 +9,10 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 LIMITS_NM = (10.0, 5000.0)
 MAX_DISAGREEMENT = 0.2  # relative, between the given thickness and that at the end of the fit

@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
     from numpy.typing import ArrayLike
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 

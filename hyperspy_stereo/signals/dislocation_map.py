@@ -22,6 +22,7 @@ from hyperspy_stereo.records.warning_classes import (
 )
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
@@ -33,7 +34,6 @@ from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.lines.projected import ProjectedLines
     from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology, TopologyScore
     from hyperspy_stereo.topology.score import ScoreSettings
@@ -287,9 +287,10 @@ class DislocationMap(ViewStack):
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
         tracer = trace_pair if suits_tracing(views.seen) else None
-        lines = reconstruct_lines(
+        matched = reconstruct_lines(
             views, disparity_range, min_confidence, min_length, refine, show, tracer
         )
+        lines = DislocationNetwork._of(matched)
         warn_if_matched_flat(maps, lines)
         if views.images is not None and bears_text(self):
             is_blank = np.any([blank_margins(image) for image in views.images], axis=0)

@@ -16,7 +16,7 @@ from hyperspy_stereo.signals.view_stack import grid_of
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 CORES_FRAME = f"{CORES}.transform", f"{CORES}.grid"
 

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from numpy.typing import ArrayLike
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.tomogram import Tomogram
     from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
 

@@ -12,7 +12,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import evenly
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # In the image, between a point and the line that it belongs to: a third of the extinction distance.
 MAX_DISTANCE_PX = 4.3
@@ -46,7 +46,7 @@ class TrueFoil:
     is_visible: np.ndarray  # for each line, whether g·b is other than 0
     burgers: np.ndarray | None = None  # (n_lines, 3), nm, for the order of each line's points
 
-    def score(self, network: DislocationNetwork) -> Score:
+    def score(self, network: LineSet) -> Score:
         """Compare the lines that were found in the scan with the true ones.
 
         Of a series that begins with this scan, the lines that the scan hides are asked for too.

@@ -15,7 +15,7 @@ from hyperspy_stereo.simulation.scoring import Score, TrueFoil
 from hyperspy_stereo.simulation.specimen import Specimen
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 @dataclass(frozen=True, eq=False)
@@ -152,7 +152,7 @@ class ScanTruth(DetectorFrame, Truth):
     # nm; the diffracted disc lies at wavelength * g from the other.
     wavelength: float
 
-    def score(self, network: DislocationNetwork) -> Score:
+    def score(self, network: LineSet) -> Score:
         """Compare the lines that were found in the scan with the true ones that it shows."""
         is_visible = np.array([each.any(axis=0).mean() > 0.5 for each in self.visible], bool)
         frame = self.pixel_size, self.clean.shape[1:], self.scan_rotation

@@ -16,10 +16,10 @@ from hyperspy_stereo.files.paths import check_format, path_to_write, whole_file
 from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import find_scan, recording_noun
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"

@@ -14,7 +14,6 @@ import numpy as np
 from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,
@@ -22,6 +21,7 @@ from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     WarningLog,
 )
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.cell_output import (
     AGAIN,

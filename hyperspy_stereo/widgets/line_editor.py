@@ -12,7 +12,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.views import parallax_axis
 from hyperspy_stereo.lines.editing import EditedViews, line_at, with_drawn_line, with_joined_lines
-from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
+from hyperspy_stereo.lines.line_set import drawn_along
 from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.plotting.renderers.upright import upright
@@ -20,6 +20,7 @@ from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.records.warning_classes import (
     WarningLog,
 )
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.cell_output import (
     in_red,
 )

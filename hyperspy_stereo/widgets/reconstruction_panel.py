@@ -29,7 +29,7 @@ from hyperspy_stereo.widgets.reconstruction_pictures import (
 from hyperspy_stereo.widgets.reconstruction_steps import CHOICES, STEPS, Knobs, ReconstructionSteps
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 

@@ -9,7 +9,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.lines.network import drawn_along
+from hyperspy_stereo.lines.line_set import drawn_along
 from hyperspy_stereo.plotting import overlay
 from hyperspy_stereo.plotting.annotated.palette import UNNAMED, colour_of_vector
 from hyperspy_stereo.plotting.network_scene import for_both_eyes

@@ -21,7 +21,7 @@ from hyperspy_stereo.records.summaries import format_with_error
 from hyperspy_stereo.signals.light_field import LightField
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 

@@ -10,7 +10,7 @@ import json
 import numpy as np
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.geometry.views import incidence_pair
-from hyperspy_stereo.lines.network import drawn_along
+from hyperspy_stereo.lines.line_set import drawn_along
 from scipy.ndimage import gaussian_filter
 t = np.linspace(0, 1, 70)[:, None]
 parts = [(30 + 80 * i, 20 + 83 * k, 9 * i - 50) + t * (12, 68, 40) + np.sin(5 * t + i) * (4, 0, 0)

@@ -105,7 +105,8 @@ def drawn_result(reflections=REFLECTIONS, ends=ENDS, side=128, region=None):
     foils = list(map(_orientation, reflections, rotations))
     to_foil = UNTILTED.matrix if any(reflections) else None
     posed = pose_images(geometry, images, foils, UNTILTED.crystal, to_foil, mask)
-    network = network_of_geometry(geometry, _name(lines, any(reflections)), posed, images, record)
+    named = _name(lines, any(reflections))
+    network = DislocationNetwork._of(network_of_geometry(geometry, named, posed, images, record))
     return Drawn(network, signals, geometry)
 
 

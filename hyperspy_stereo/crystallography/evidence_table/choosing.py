@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.series.record import Series, choose_recordings, is_in
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_ARROW_DIFFERENCE_DEG = 15.0  # between recordings that share a column, and its arrow of g
 MAX_COLUMNS_WITHOUT_G = 6
@@ -68,7 +68,7 @@ def choose_typical(column: Sequence[int], verdicts: np.ndarray, by_hand: np.ndar
     return ranked[(len(ranked) - 1) // 2]
 
 
-def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
+def choose_examples(network: LineSet, max_count: int) -> list[int]:
     """Return long, free lines that most recordings can judge, with different vectors if possible.
 
     Lines without a vector come last, and need an extinction unless there are no other lines.
@@ -104,7 +104,7 @@ def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
     return sorted(ranked[order[:max_count]].tolist())
 
 
-def _measure_free_fraction(network: DislocationNetwork) -> np.ndarray:
+def _measure_free_fraction(network: LineSet) -> np.ndarray:
     """Return the mean fraction (n_lines,) of each line that is in view and has no neighbour."""
     series = network.series
     assert series is not None

@@ -13,10 +13,10 @@ from hyperspy_stereo.lines.series.answers import UNDECIDED, list_answers, list_c
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
-def tabulate_classes(network: DislocationNetwork) -> pd.DataFrame:
+def tabulate_classes(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.class_table`."""
     of_lines = np.array([each.vector_class or UNDECIDED for each in list_answers(network)], str)
     is_counted = ~find_unplaced_lines(network)

@@ -32,7 +32,7 @@ from hyperspy_stereo.lines.series.verdicts import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 BY_HAND = "*"
 DISPUTED = "†"
@@ -115,7 +115,7 @@ class Row:
 
 
 def collect_rows(
-    network: DislocationNetwork, lines: Sequence[int], columns: Sequence[Sequence[int]]
+    network: LineSet, lines: Sequence[int], columns: Sequence[Sequence[int]]
 ) -> list[Row]:
     """Return the evidence for some lines; each of the `columns` lists its recordings."""
     series = series_of(network, "evidence_table")

@@ -20,11 +20,11 @@ from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.record import UNKNOWN_G, reflection_labels, scan_names, series_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 def tabulate_evidence(
-    network: DislocationNetwork,
+    network: LineSet,
     lines: int | Sequence[int] | None,
     indices: Sequence[int] | None,
     path: str | Path | None,
@@ -57,7 +57,7 @@ def tabulate_evidence(
     return as_table(table, network.units)
 
 
-def _name_columns(network: DislocationNetwork, columns: list[list[int]]) -> list[str]:
+def _name_columns(network: LineSet, columns: list[list[int]]) -> list[str]:
     """Return the g of each column; where that is ambiguous, also its first recording."""
     reflections = reflection_labels(network)
     names = scan_names(network)

@@ -10,16 +10,16 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 
-def export_network(network: DislocationNetwork, path: Path, suffix: str) -> Path:
+def export_network(network: LineSet, path: Path, suffix: str) -> Path:
     """Write a ``.ca`` or a ``.data`` file."""
     kinds.EXPORTED_LINES.check_target(path)
     return write_file(path, ca_text(network) if suffix == ".ca" else data_text(network))
 
 
-def import_network(cls: type[DislocationNetwork], path: Path, suffix: str) -> DislocationNetwork:
+def import_network(cls: type[AnyLines], path: Path, suffix: str) -> AnyLines:
     """Read a ``.ca`` or a ``.data`` file."""
     read = read_ca if suffix == ".ca" else read_data
     with whole_file(path, "OVITO file" if suffix == ".ca" else "ParaDiS file"):

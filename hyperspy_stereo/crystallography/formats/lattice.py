@@ -12,14 +12,14 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.geometry.pixel_size import METRES
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 MARK = "hyperspy_stereo:"
 LINE_LENGTH = 100  # ParaDiS reads lines into a short buffer
 BOX_MARGIN = 0.05  # of the longest side: periodic boxes fold back what touches them
 
 
-def nanometres_per_unit(network: DislocationNetwork, suffix: str) -> float:
+def nanometres_per_unit(network: LineSet, suffix: str) -> float:
     """Return the length of a network's unit; refuse a network in px."""
     if network.units not in METRES:
         raise ValueError(
@@ -37,7 +37,7 @@ def enclosing_box(points: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
     return points.min(axis=0) - margin, points.max(axis=0) + margin
 
 
-def description_lines(network: DislocationNetwork, prefix: str, **more: Any) -> list[str]:
+def description_lines(network: LineSet, prefix: str, **more: Any) -> list[str]:
     """Return short lines, which other programs skip, with what the format has no place for."""
     description = {"units": network.units, "pixel_size": network.pixel_size, **more}
     if (frame := network.crystal_frame) is not None:
@@ -61,11 +61,11 @@ def numbers(values: Any) -> str:
 
 
 def network_of(
-    cls: type[DislocationNetwork],
+    cls: type[AnyLines],
     lines: list[np.ndarray],
     frame: CrystalFrame | None,
     **about: Any,
-) -> DislocationNetwork:
+) -> AnyLines:
     """Return the network of lines (n, 6): x, y, z, and u, v, w of the step to the next point."""
     rows = np.concatenate([*lines, np.zeros((0, 6))])
     index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])

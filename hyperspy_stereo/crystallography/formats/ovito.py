@@ -22,7 +22,7 @@ from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_sig
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 ANGSTROM_PER_NM = 10.0
 SIGN = -1  # OVITO's Burgers circuit runs the other way round
@@ -31,7 +31,7 @@ STRUCTURE_PRESETS = {"fcc": "ni", "bcc": "fe", "diamond": "si"}
 FAMILY_COLOURS = ("0 0.45 0.7", "0 0.62 0.45", "0.9 0.62 0", "0.8 0.47 0.65")
 
 
-def ca_text(network: DislocationNetwork) -> str:
+def ca_text(network: LineSet) -> str:
     """Return the text of a file. Lines of unknown vector get 0, which OVITO counts as "other".
 
     A vector that is given as ±b gets its likelier sign, so that OVITO shows its family.
@@ -96,7 +96,7 @@ def _name_structure(header: list[str], cluster: int) -> str:
     return names.get(structures[cluster], "") if cluster < len(structures) else ""
 
 
-def read_ca(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
+def read_ca(cls: type[AnyLines], text: str) -> AnyLines:
     """Return the network of a file's first frame, with all vectors in the lattice of one grain."""
     rows = [row.strip() for row in text.splitlines() if row.strip()]
     if not rows[0].startswith("CA_FILE_VERSION") or not text.endswith(("\n", "\r")):

@@ -32,7 +32,7 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 FREE, PINNED = 0, 7  # the only constraints that mean the same to every program
 MAX_IMBALANCE = 1e-6  # of the Burgers vectors at a free node, in units of b
@@ -43,7 +43,7 @@ MIN_NODE_SPACING_B = 20.0
 Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first to the second
 
 
-def data_text(network: DislocationNetwork) -> str:
+def data_text(network: LineSet) -> str:
     """Return the text of a file on the crystal's axes, with few nodes that lie in slip planes.
 
     Lines of unknown vector are left out, with a warning. So are those with ±b: the sign decides
@@ -127,7 +127,7 @@ def data_text(network: DislocationNetwork) -> str:
     return "\n".join(rows) + "\n"
 
 
-def _measured_arms(network: DislocationNetwork, vectors: np.ndarray) -> Arms:
+def _measured_arms(network: LineSet, vectors: np.ndarray) -> Arms:
     """Return the graph of all steps whose vector (nm) is known; nodes are indices of points."""
     has_step = np.append(np.diff(network.line_index) == 0, False)
     _warn_of_unknown(network, has_step & np.isnan(vectors[:, 0]))
@@ -145,7 +145,7 @@ def _measured_arms(network: DislocationNetwork, vectors: np.ndarray) -> Arms:
     return arms
 
 
-def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
+def _report_movement(network: LineSet, distances: np.ndarray) -> str:
     """Return how far nodes were moved, and warn of it if that is more than a pixel."""
     movement = (
         f"Nodes were moved into slip planes by {np.median(distances):.3g} {network.units} in the "
@@ -157,7 +157,7 @@ def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
     return movement
 
 
-def _warn_of_unknown(network: DislocationNetwork, is_unknown: np.ndarray) -> None:
+def _warn_of_unknown(network: LineSet, is_unknown: np.ndarray) -> None:
     if count := len(np.unique(network.line_index[is_unknown])):
         unknown = "unknown or has an open sign" if lines_with_open_sign(network) else "unknown"
         warnings.warn(
@@ -193,7 +193,7 @@ def _as_ranges(tags: list[int]) -> list[list[int]]:
     return [[int(part[0]), int(part[-1])] for part in parts]
 
 
-def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
+def read_data(cls: type[AnyLines], text: str) -> AnyLines:
     """Return the network of a file; that of another program is in units of b, on cubic axes.
 
     Its box is taken as periodic: a line that leaves it is cut, and goes on at the opposite face.

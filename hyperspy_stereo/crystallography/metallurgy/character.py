@@ -12,13 +12,13 @@ from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_SCREW_DEG, MIN_EDGE_DEG = 30.0, 60.0  # a line between these is mixed
 HALF_CHORD_PX = 4.0  # before and after a point: the chord evens out the noise of the depths
 
 
-def measure_character(network: DislocationNetwork) -> np.ndarray:
+def measure_character(network: LineSet) -> np.ndarray:
     """Return the degrees (N,) from 0 for a screw to 90 for an edge; NaN without a vector."""
     assert network.crystal_frame is not None
     vectors = network.split_by_line(vectors_up_to_sign(network) @ network.crystal_frame.cell)

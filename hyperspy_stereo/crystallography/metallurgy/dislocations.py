@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 HEADING_PX = 6.0  # length of line that gives its direction at a node
 MIN_STRAIGHT_COSINE = 0.85  # between two pieces without vectors that continue each other
@@ -47,7 +47,7 @@ class Pieces:
         For each end at which a dislocation goes on, the end that continues it.
     """
 
-    def __init__(self, network: DislocationNetwork, skeleton: Skeleton) -> None:
+    def __init__(self, network: LineSet, skeleton: Skeleton) -> None:
         self._points, self._pixel_size = network.points, fitted_pixel_size(network)
         self._given = vectors_up_to_sign(network)
         self._likeliest = self._given if network.series is None else likeliest_vectors(network)

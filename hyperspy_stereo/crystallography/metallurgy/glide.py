@@ -23,7 +23,7 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 IN_PLANE, OUT_OF_PLANE, UNKNOWN = "in plane", "out of plane", "unknown"
 MAX_GLIDE_DEG = 10.0  # a line that is further from every glide plane has left them
@@ -54,7 +54,7 @@ class Course:
     @classmethod
     def of(
         cls,
-        network: DislocationNetwork,
+        network: LineSet,
         dislocation: Dislocation,
         frame: CrystalFrame,
         max_length: float = np.inf,
@@ -106,9 +106,7 @@ class Glide(NamedTuple):
     off_plane: float = np.nan  # from the nearest glide plane
 
 
-def judge_glide(
-    network: DislocationNetwork, dislocation: Dislocation, frame: CrystalFrame
-) -> Glide:
+def judge_glide(network: LineSet, dislocation: Dislocation, frame: CrystalFrame) -> Glide:
     """Return in which plane a dislocation lies."""
     if np.isnan(dislocation.uvw).any() or not dislocation.uvw.any():
         return Glide()
@@ -133,7 +131,7 @@ def plane_normal(frame: CrystalFrame, hkl: tuple[int, ...] | np.ndarray) -> np.n
     return normal / np.linalg.norm(normal)
 
 
-def frame_with_planes(network: DislocationNetwork, method: str) -> CrystalFrame:
+def frame_with_planes(network: LineSet, method: str) -> CrystalFrame:
     """Return the crystal of lines with vectors, or say that a `method` needs them."""
     frame = network.crystal_frame
     if frame is None and network.series is not None:

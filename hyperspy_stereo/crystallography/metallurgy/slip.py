@@ -26,7 +26,7 @@ from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
@@ -41,14 +41,14 @@ System = tuple[tuple[float, ...], tuple[float, ...]]  # [uvw] and (hkl); empty i
 class Area(NamedTuple):
     """A network, and the matrix (3, 3) that takes its [uvw] to those of its grain."""
 
-    network: DislocationNetwork
+    network: LineSet
     to_grain: np.ndarray
 
 
-def slip_table(networks: Sequence[DislocationNetwork], load: ArrayLike | None) -> pd.DataFrame:
+def slip_table(networks: Sequence[LineSet], load: ArrayLike | None) -> pd.DataFrame:
     """See `DislocationNetwork.slip_table`."""
     for network in networks:
-        if not isinstance(network, DislocationNetwork):
+        if not isinstance(network, LineSet):
             raise TypeError(
                 f"A {type(network).__name__} cannot be pooled: give each network by itself, as in "
                 "first.slip_table(second, third), and a direction as load=(0, 0, 1)."
@@ -87,7 +87,7 @@ def _one_for_each(load: ArrayLike | None, n_grains: int) -> list:
     return loads
 
 
-def _group_by_grain(networks: Sequence[DislocationNetwork]) -> list[list[Area]]:
+def _group_by_grain(networks: Sequence[LineSet]) -> list[list[Area]]:
     grains: list[list[Area]] = []
     for network in networks:
         for areas in grains:
@@ -99,7 +99,7 @@ def _group_by_grain(networks: Sequence[DislocationNetwork]) -> list[list[Area]]:
     return grains
 
 
-def _find_reindexing(network: DislocationNetwork, first: DislocationNetwork) -> np.ndarray | None:
+def _find_reindexing(network: LineSet, first: LineSet) -> np.ndarray | None:
     """Return `Area.to_grain` if two lattices lie alike in their images; else None."""
     own, other = (
         frame_with_planes(each, "slip_table").rotated(each.view_geometry.scan_angle)
@@ -150,7 +150,7 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
     return table
 
 
-def _warn_of_chosen_indices(network: DislocationNetwork) -> None:
+def _warn_of_chosen_indices(network: LineSet) -> None:
     """Warn if a load refers to one of several equivalent indexings that the user did not choose."""
     record = series_record(network)
     if record.get("are_indices_typed", record.get("indexed_by") != "patterns"):

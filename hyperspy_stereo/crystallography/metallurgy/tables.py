@@ -41,7 +41,7 @@ from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, fitted_pixel_size
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 ARM_NM = 80.0  # of each arm, by which a junction is named; further out it may have cross-slipped
 MIN_ARM_PROBABILITY = 0.8  # of the ±b of each arm of a junction that is named
@@ -52,7 +52,7 @@ DISLOCATION_COLUMNS = (
 JUNCTION_COLUMNS = ("x", "y", "z", "lines", "reaction", "balanced", "probability", "kind")
 
 
-def dislocation_table(network: DislocationNetwork) -> pd.DataFrame:
+def dislocation_table(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.dislocation_table`."""
     frame, labels = frame_with_planes(network, "dislocation_table"), np.array(labels_of(network))
     warn_of_unknown_planes(frame)
@@ -80,16 +80,14 @@ def dislocation_table(network: DislocationNetwork) -> pd.DataFrame:
     return table
 
 
-def _vector_label(
-    network: DislocationNetwork, dislocation: Dislocation, frame: CrystalFrame
-) -> str:
+def _vector_label(network: LineSet, dislocation: Dislocation, frame: CrystalFrame) -> str:
     assert network.burgers is not None
     if np.isnan(network.burgers[dislocation.points]).all():
         return unsigned_label(dislocation.uvw, frame)
     return frame.vector_label(dislocation.uvw)
 
 
-def junction_table(network: DislocationNetwork) -> pd.DataFrame:
+def junction_table(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.junction_table`."""
     frame, skeleton = frame_with_planes(network, "junction_table"), find_skeleton(network)
     warn_of_unknown_planes(frame)
@@ -123,7 +121,7 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
 
 
 def _product_last(
-    network: DislocationNetwork, pieces: Pieces, ends: list[End], frame: CrystalFrame
+    network: LineSet, pieces: Pieces, ends: list[End], frame: CrystalFrame
 ) -> list[End]:
     """Sort arms such that the last is the product: of the longest vector, the shortest arm."""
     sizes = np.linalg.norm(np.array([pieces.vector_from(end) for end in ends]) @ frame.cell, axis=1)
@@ -136,7 +134,7 @@ def _adds_up(vectors: np.ndarray) -> bool:
     return np.allclose(vectors.sum(axis=0), 0, atol=INDEX_TOLERANCE)
 
 
-def _is_sure(network: DislocationNetwork, path: np.ndarray, uvw: np.ndarray) -> bool:
+def _is_sure(network: LineSet, path: np.ndarray, uvw: np.ndarray) -> bool:
     """Return whether the vector of an arm is known well enough to name a junction."""
     series = network.series
     if np.isnan(uvw).any() or not uvw.any():
@@ -147,9 +145,7 @@ def _is_sure(network: DislocationNetwork, path: np.ndarray, uvw: np.ndarray) -> 
     return bool(series.probability[path[1]] @ is_either >= MIN_ARM_PROBABILITY)
 
 
-def _name_node(
-    network: DislocationNetwork, pieces: Pieces, ends: list[End], frame: CrystalFrame
-) -> Reaction:
+def _name_node(network: LineSet, pieces: Pieces, ends: list[End], frame: CrystalFrame) -> Reaction:
     paths = [pieces.path_from(end) for end in ends]
     vectors = np.array([pieces.vector_from(end) for end in ends])
     are_sure = all(_is_sure(network, path, uvw) for path, uvw in zip(paths, vectors, strict=True))

@@ -33,7 +33,7 @@ from hyperspy_stereo.lines.series.verdicts import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MIN_CONFIDENCE = 0.7  # mean along a line
 MIN_VECTOR_PROBABILITY = 0.65  # of b and -b together
@@ -43,7 +43,7 @@ MIN_SHARING_FRACTION = 0.5  # of the recordings, that contain a point which can 
 OF_LINE = "the line"  # begins a doubt that concerns more than the vector
 
 
-def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
+def find_doubtful_lines(network: LineSet) -> dict[int, str]:
     """Return the reasons by the index of each line, first where most length is at stake."""
     of_lines = _collect(_doubt_lines(network))
     of_vectors = _collect(_doubt_vectors(network))
@@ -57,7 +57,7 @@ def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
     return texts
 
 
-def _measure_shared_fractions(network: DislocationNetwork) -> np.ndarray:
+def _measure_shared_fractions(network: LineSet) -> np.ndarray:
     """Return the fraction of each line that enough recordings contain to check it."""
     series = series_of(network, "contrast_table")
     is_inside = is_in_each_field(series.positions, series.shapes)
@@ -65,7 +65,7 @@ def _measure_shared_fractions(network: DislocationNetwork) -> np.ndarray:
     return np.array([part.mean() for part in network.split_by_line(is_shared)])
 
 
-def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
+def _doubt_lines(network: LineSet) -> Iterator[tuple[int, str]]:
     """Yield each line that may be false or at a wrong depth, with a reason."""
     kind = kind_of(network)
     verdicts = line_verdicts(network)
@@ -83,7 +83,7 @@ def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
             yield line, "is clearly seen in only one image"
 
 
-def _doubt_vectors(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
+def _doubt_vectors(network: LineSet) -> Iterator[tuple[int, str]]:
     """Yield each line whose vector may be wrong, or which no vector suits, with a reason."""
     series = series_of(network, "contrast_table")
     assert network.burgers is not None
@@ -116,7 +116,7 @@ def _doubt_vectors(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
                 yield line, "is not conserved at a junction"
 
 
-def _first_points(network: DislocationNetwork) -> np.ndarray:
+def _first_points(network: LineSet) -> np.ndarray:
     return np.searchsorted(network.line_index, range(network.n_lines))
 
 

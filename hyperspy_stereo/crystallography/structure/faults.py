@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.series.partials import find_bounding_lines
 from hyperspy_stereo.lines.series.record import is_by_geometry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 COLUMNS = {
     "kind": str,
@@ -30,7 +30,7 @@ COLUMNS = {
 MAX_PLANE_ERROR_DEG = 5.0
 
 
-def tabulate_faults(network: DislocationNetwork) -> pd.DataFrame:
+def tabulate_faults(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.fault_table`."""
     if network.series is None or not is_by_geometry(network):
         raise ValueError(

@@ -12,7 +12,7 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton, list_
 from hyperspy_stereo.crystallography.structure.shapes import describe_path, judge_points
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.nodes import UNRESOLVED, is_unresolved
 from hyperspy_stereo.lines.series.record import is_by_geometry
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
@@ -22,7 +22,7 @@ SURFACE_FRACTION = 0.12  # of the thickness: images of lines fade before they re
 
 
 def network_graph(
-    network: DislocationNetwork, frame: CrystalFrame | None, min_probability: float
+    network: LineSet, frame: CrystalFrame | None, min_probability: float
 ) -> nx.MultiGraph:
     """See `DislocationNetwork.graph`."""
     if not 0 <= min_probability <= 1:
@@ -61,7 +61,7 @@ def network_graph(
     return graph
 
 
-def _faces(network: DislocationNetwork) -> tuple[float, float]:
+def _faces(network: LineSet) -> tuple[float, float]:
     """Return the depths of both surfaces: fitted where possible, else those of the outer points."""
     if (surfaces := reliable_surfaces(network)) is not None:
         return surfaces.lower, surfaces.upper
@@ -72,7 +72,7 @@ def _faces(network: DislocationNetwork) -> tuple[float, float]:
     return float(low - spare), float(high + spare)
 
 
-def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, float] | None) -> str:
+def _kind_of_end(network: LineSet, point: int, faces: tuple[float, float] | None) -> str:
     xy = network.points[point, :2] / network.pixel_size
     in_scan = apply_affine(network.to_scan, xy[None])[0]
     fields = [(xy, network.image_shape), (in_scan, network.scan_shape)]

@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.provenance import is_from_light_field
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 NEAR_PX = 3.5  # within which an end touches a line in the image
 MAX_GAP_PX = 7.0  # by which an end may stop short of the line that it points to
@@ -67,9 +67,7 @@ class Skeleton:
         return arms
 
 
-def find_skeleton(
-    network: DislocationNetwork, min_probability: float = MIN_JUNCTION_PROBABILITY
-) -> Skeleton:
+def find_skeleton(network: LineSet, min_probability: float = MIN_JUNCTION_PROBABILITY) -> Skeleton:
     """Split the lines of a network at probable junctions, and join those whose ends meet."""
     if network.n_lines == 0:
         return Skeleton([])
@@ -129,7 +127,7 @@ def find_skeleton(
     )
 
 
-def list_crossings(network: DislocationNetwork, skeleton: Skeleton) -> set[int]:
+def list_crossings(network: LineSet, skeleton: Skeleton) -> set[int]:
     """Return the nodes at which a series shows that its lines merely pass each other."""
     if network.series is None or not skeleton.probability:
         return set()

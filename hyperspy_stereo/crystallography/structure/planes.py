@@ -18,7 +18,7 @@ from hyperspy_stereo.crystallography.structure.boundary_fit import (
 )
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.boundary_bands import BoundaryBand
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
@@ -44,7 +44,7 @@ class Plane:
     error: float
 
 
-def plane_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.DataFrame:
+def plane_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
     """See `DislocationNetwork.planes`."""
     rows = []
     for plane in find_planes(network):
@@ -58,7 +58,7 @@ def plane_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.D
     return table
 
 
-def find_planes(network: DislocationNetwork) -> list[Plane]:
+def find_planes(network: LineSet) -> list[Plane]:
     """Return the planes of the straight boundaries in the images that a network keeps."""
     if not kind_of(network).has_views:
         raise ValueError(
@@ -140,7 +140,7 @@ def _plane_of(
     return Plane(point, upwards, float(np.hypot(error, MIN_ERROR_DEG)))
 
 
-def _lines_at(network: DislocationNetwork, plane: Plane) -> tuple[list[int], list[int]]:
+def _lines_at(network: LineSet, plane: Plane) -> tuple[list[int], list[int]]:
     """Return the numbers of the lines that lie in a plane, and of the others that end at it."""
     from_centre = network.points / network.pixel_size - plane.centre
     depth_error = network.sigma / network.pixel_size * plane.normal[2]

@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MIN_SIGMA_PX = 0.25
 CORRELATION_PX = 20.0  # of line that share one error, as depths are smoothed
@@ -55,7 +55,7 @@ MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; 
 
 
 def describe_path(
-    network: DislocationNetwork,
+    network: LineSet,
     path: np.ndarray,
     frame: CrystalFrame | None,
     glides: dict[int, Glide] | None,
@@ -102,12 +102,12 @@ def describe_path(
     return shape
 
 
-def path_vector(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
+def path_vector(network: LineSet, path: np.ndarray) -> np.ndarray:
     """Return the Burgers vector (uvw) of most of a path, for its sense; NaN if it has none."""
     return UNKNOWN if network.burgers is None else _commonest_vector(network.burgers[path], path)
 
 
-def path_vector_up_to_sign(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
+def path_vector_up_to_sign(network: LineSet, path: np.ndarray) -> np.ndarray:
     """Return the `path_vector`, or else one that is given as ±b."""
     uvw = path_vector(network, path)
     if network.series is None or np.isfinite(uvw).all():
@@ -116,7 +116,7 @@ def path_vector_up_to_sign(network: DislocationNetwork, path: np.ndarray) -> np.
 
 
 def path_label(
-    network: DislocationNetwork, path: np.ndarray, frame: CrystalFrame | None, sense: int = 1
+    network: LineSet, path: np.ndarray, frame: CrystalFrame | None, sense: int = 1
 ) -> str:
     """Return the vector of a path as text, for its own `sense` or for -1; "" if it has none."""
     if frame is None:
@@ -141,7 +141,7 @@ def _commonest_vector(burgers: np.ndarray, path: np.ndarray) -> np.ndarray:
     return commonest + 0.0 if commonest.any() else UNKNOWN
 
 
-def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.DataFrame:
+def line_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
     """See `DislocationNetwork.line_table`."""
     from hyperspy_stereo.crystallography.structure.table_display import LineTable
 
@@ -199,7 +199,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     return table
 
 
-def judge_points(network: DislocationNetwork, frame: CrystalFrame | None) -> dict[int, Glide]:
+def judge_points(network: LineSet, frame: CrystalFrame | None) -> dict[int, Glide]:
     """Return for the index of each point the glide of its whole dislocation."""
     if network.burgers is None or frame is None:
         return {}

@@ -32,10 +32,10 @@ from hyperspy_stereo.lines.series.verdicts import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
-def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
+def contrast_table(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.contrast_table`."""
     series = series_of(network, "contrast_table")
     frame = network.crystal_frame
@@ -110,7 +110,7 @@ def _prevailing(values: np.ndarray) -> float:
     return float(distinct[counts.argmax()]) if 2 * counts.max() > len(values) else np.nan
 
 
-def open_places(network: DislocationNetwork) -> pd.DataFrame:
+def open_places(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.open_places`."""
     series = series_of(network, "open_places")
     frame = network.crystal_frame

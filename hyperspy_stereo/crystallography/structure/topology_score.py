@@ -9,7 +9,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_points
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
@@ -24,8 +24,8 @@ MAX_PIXEL_FRACTION = 0.01
 
 
 def score_topology(
-    network: DislocationNetwork,
-    reference: DislocationNetwork | Sequence[ArrayLike] | None,
+    network: LineSet,
+    reference: LineSet | Sequence[ArrayLike] | None,
     tolerance: tuple[float, float] | None = None,
 ) -> NetworkTopology:
     """See `DislocationNetwork.topology_score`."""
@@ -44,7 +44,7 @@ def score_topology(
     return score
 
 
-def build_graph(network: DislocationNetwork) -> LineGraph:
+def build_graph(network: LineSet) -> LineGraph:
     """Return the lines of a network as the scan stands, connected where they touch."""
     return LineGraph.of_lines(_lines_in(network, network.units), CONTACT_PX * network.pixel_size)
 
@@ -63,7 +63,7 @@ def check_tolerance(tolerance: tuple[float, float] | None) -> Tolerance | None:
     return Tolerance(*values.astype(float).tolist())
 
 
-def _find_resolution(network: DislocationNetwork) -> float:
+def _find_resolution(network: LineSet) -> float:
     """Return the size of the pixels in which the lines were found."""
     pixel_size = fitted_pixel_size(network)
     if pixel_size != 1 or network.image_shape is not None or network.n_lines == 0:
@@ -73,10 +73,10 @@ def _find_resolution(network: DislocationNetwork) -> float:
 
 
 def _read_frames(
-    reference: DislocationNetwork | Sequence[ArrayLike], network: DislocationNetwork
+    reference: LineSet | Sequence[ArrayLike], network: LineSet
 ) -> list[list[np.ndarray]]:
     """Return the reference as the scan stands, once for each frame in which it may be given."""
-    if isinstance(reference, DislocationNetwork):
+    if isinstance(reference, LineSet):
         in_space = reference._in_space("topology_score()")
         return [_lines_in(in_space, network.units)]
     if not isinstance(reference, list | tuple) or any(np.ndim(line) != 2 for line in reference):
@@ -90,7 +90,7 @@ def _read_frames(
     return [lines, [network.view_geometry.upright(line) for line in lines]]
 
 
-def _lines_in(network: DislocationNetwork, units: str) -> list[np.ndarray]:
+def _lines_in(network: LineSet, units: str) -> list[np.ndarray]:
     if network.units != units and not {network.units, units} <= METRES.keys():
         raise ValueError(
             f"The lines are in {units}, and the reference is in {network.units}. Give both a unit "

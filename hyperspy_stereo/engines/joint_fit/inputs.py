@@ -12,17 +12,17 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.orientation_frames import in_views
 
 MAX_TILT_DEG = 35.0  # between two beam directions; beyond it too little of a foil is in both
 
 
 def checked_inputs(
-    networks: Sequence[DislocationNetwork], foils: Sequence[FoilOrientation]
-) -> tuple[list[DislocationNetwork], list[FoilOrientation]]:
+    networks: Sequence[AnyLines], foils: Sequence[FoilOrientation]
+) -> tuple[list[AnyLines], list[FoilOrientation]]:
     """Return the networks in one unit, and the orientations in the frames of their networks."""
-    if isinstance(networks, DislocationNetwork) or isinstance(foils, FoilOrientation):
+    if isinstance(networks, LineSet) or isinstance(foils, FoilOrientation):
         raise TypeError("Give a list of networks and a list of foils, one for each reflection.")
     networks, foils = list(networks), list(foils)
     if len(networks) < 2 or len(networks) != len(foils):
@@ -32,7 +32,7 @@ def checked_inputs(
             "lines.in_crystal(foil)."
         )
     for number, (network, foil) in enumerate(zip(networks, foils, strict=True)):
-        if not isinstance(network, DislocationNetwork):
+        if not isinstance(network, LineSet):
             raise TypeError(
                 f"networks[{number}] is a {type(network).__name__}: give what reconstruct() "
                 "returns."
@@ -97,16 +97,14 @@ def _check_reflections(foils: list[FoilOrientation]) -> None:
             )
 
 
-def _in_views(
-    foils: list[FoilOrientation], networks: list[DislocationNetwork]
-) -> list[FoilOrientation]:
+def _in_views(foils: list[FoilOrientation], networks: Sequence[LineSet]) -> list[FoilOrientation]:
     """Return the orientations in the views of scans, which are rotated until g is vertical."""
     if all(network.match is not None for network in networks):  # these know how their crystal lies
         return [_as_fitted(*each) for each in zip(foils, networks, strict=True)]
     return [in_views(*each) for each in zip(foils, networks, strict=True)]
 
 
-def _as_fitted(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+def _as_fitted(foil: FoilOrientation, network: LineSet) -> FoilOrientation:
     """Return an orientation as a refined network has it; it must be the one it was refined with."""
     fit = network.provenance["Stereo"]["Refinement"]
     if (foil.crystal.name, reflection_label(foil)) != (fit["crystal"], fit["g"]):

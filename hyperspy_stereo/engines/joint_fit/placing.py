@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.joint_fit.registration import (
     register,
     register_near,
 )
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.records.warning_classes import AlignmentWarning
 
 MAX_SPARSE_LINES = 3  # so few fit some lines of another network by chance
@@ -43,7 +43,7 @@ class Reflection:
     """A network by its `number` among the given ones, and its pose in the frame of the first."""
 
     number: int
-    network: DislocationNetwork
+    network: LineSet
     foil: FoilOrientation
     curves: Curves
     pose: Pose
@@ -53,7 +53,7 @@ class Reflection:
         return copies_of(self.network, lateral).moved(self.pose)
 
 
-def copies_of(network: DislocationNetwork, lateral: float) -> Copies:
+def copies_of(network: LineSet, lateral: float) -> Copies:
     """Return the lines of a network in its own frame."""
     beams = np.tile([0.0, 0.0, 1.0], (len(network.points), 1))
     values = network.sigma, network.confidence, network.line_index
@@ -66,7 +66,7 @@ def common_lateral(reflections: Sequence[Reflection]) -> float:
 
 
 def registered(
-    networks: list[DislocationNetwork],
+    networks: Sequence[LineSet],
     foils: list[FoilOrientation],
     origin: Origin,
     shifts: np.ndarray | None = None,
@@ -113,7 +113,7 @@ class _Placing:
 
     def __init__(
         self,
-        networks: list[DislocationNetwork],
+        networks: Sequence[LineSet],
         foils: list[FoilOrientation],
         origin: Origin,
         shifts: np.ndarray | None,
@@ -217,7 +217,7 @@ def _figures(registration: Registration) -> str:
     return f"{shared:.0%} of the length can be matched, and {by_chance:.0%} by chance"
 
 
-def _middle(network: DislocationNetwork) -> np.ndarray:
+def _middle(network: LineSet) -> np.ndarray:
     """Return the centre of a network's images (else the origin), at the middle of its depths."""
     centre = (0.0, 0.0) if network.image_shape is None else network.image_centre
     depth = np.quantile(network.points[:, 2], [0.05, 0.95]).mean()

@@ -12,7 +12,7 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.strong_reflections import strong_reflections
 from hyperspy_stereo.crystallography.likelihood import candidates_of
 from hyperspy_stereo.lines.contrast_match import Match
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 
 CLEARANCE_DEG = 3.0  # from the beam to other strong bands, which then stay outside the disc
 SLIDES_DEG = np.arange(-15, 15.1, 0.25)  # along a band, from its point nearest to the beam
@@ -23,7 +23,7 @@ MIN_DOUBT = 0.03  # of a fit: its line may be another one than it seems
 
 
 def plan_reflections(
-    lines: DislocationNetwork | None, foil: FoilOrientation, beam_energy: float, max_tilt: float
+    lines: LineSet | None, foil: FoilOrientation, beam_energy: float, max_tilt: float
 ) -> pd.DataFrame:
     """See `Diffraction4DStereo.next_reflections`; the energy is in keV."""
     uvw, population = _population(lines, foil)
@@ -49,9 +49,7 @@ def plan_reflections(
     return table.iloc[np.lexsort([table.tilt, *shortfalls])].reset_index(drop=True)
 
 
-def _population(
-    lines: DislocationNetwork | None, foil: FoilOrientation
-) -> tuple[np.ndarray, np.ndarray]:
+def _population(lines: LineSet | None, foil: FoilOrientation) -> tuple[np.ndarray, np.ndarray]:
     """Return the signed vectors (K, 3), and for kinds of line the fraction (n, K) that has each.
 
     The last kind are the lines that the reflection of the foil hides.

@@ -12,7 +12,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.solvers import solve_symmetric
 
@@ -72,7 +72,7 @@ class Curves:
     axial: float
 
     @classmethod
-    def of_network(cls, network: DislocationNetwork) -> Curves:
+    def of_network(cls, network: LineSet) -> Curves:
         """Return the lines of a network, with points about a pixel apart."""
         lines = [evenly(line, network.pixel_size) for line in network.lines]
         lateral = MIN_LATERAL_PX * network.pixel_size

@@ -18,7 +18,7 @@ from hyperspy_stereo.engines.light_field.quality import Quality, quality_feature
 from hyperspy_stereo.engines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.summary import CONFIRMED, TOO_SMALL, UNCONFIRMED
 
 MIN_LENGTH_PX = 6.0
@@ -54,7 +54,7 @@ def lines_from_cores(
     min_confidence: float = 0.5,
     min_length: float | None = None,
     reason_to_reject: Callable[[np.ndarray, float], str | None] | None = None,
-) -> tuple[DislocationNetwork, Quality | None]:
+) -> tuple[LineSet, Quality | None]:
     """Trace the lines of a volume, and keep those that are long and probable.
 
     Parameters
@@ -122,7 +122,7 @@ def lines_from_cores(
 
     depth_per_px = geometry.pixel_size / tan_angle
     points = cores.in_views(joined("voxels").reshape(-1, 3))
-    network = DislocationNetwork.seen_by(
+    network = LineSet.seen_by(
         geometry,
         points * (geometry.pixel_size, geometry.pixel_size, depth_per_px),
         np.repeat(np.arange(len(lines)), [len(line.voxels) for line in lines]),

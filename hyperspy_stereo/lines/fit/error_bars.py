@@ -16,7 +16,7 @@ from hyperspy_stereo.geometry.polyline import tangents
 from hyperspy_stereo.geometry.views import parallax_axis
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines
 
 # Weights of :func:`signs_matrix`; from ``python -m benchmarks lines joint-fit --calibrate
 # --scenes 14 --pairs 12``.
@@ -93,9 +93,7 @@ def fit_calibration(columns: np.ndarray, error: np.ndarray) -> np.ndarray:
     return weights
 
 
-def with_tilt_errors(
-    network: DislocationNetwork, across: float = 0.0, along: float = 0.0
-) -> DislocationNetwork:
+def with_tilt_errors(network: AnyLines, across: float = 0.0, along: float = 0.0) -> AnyLines:
     """Add to sigma what grows evenly with the tilt in all views, and so looks like depth.
 
     `across` and `along` are px by which registration left the views displaced.

@@ -22,7 +22,7 @@ from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.solvers import skip_if_solver_fails
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines
 
 
 # Times the sigma of a match: from there on a fit gives way to it. From view to view the excitation
@@ -32,13 +32,13 @@ WIDTH_WINDOW_PX = 512
 
 
 def refine_network(
-    network: DislocationNetwork,
+    network: AnyLines,
     views: ArrayLike,
     incidence: ArrayLike,
     parallax_azimuth: float = 0.0,
     show_progressbar: bool = False,
     only: ArrayLike | None = None,
-) -> DislocationNetwork:
+) -> AnyLines:
     """Fit the depths of a network to views, all at once; also to others than were matched.
 
     Lines are found best in two views far apart, each seen by a large detector; more views may hold

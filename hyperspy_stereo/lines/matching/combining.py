@@ -18,7 +18,7 @@ from hyperspy_stereo.geometry.views import ViewGeometry, as_offsets
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus, is_ring
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines
 
 # Why a point is not in a line; index 0 is for points that are.
 REASONS = ("kept", "unmatched", "out of view", "low confidence", "too short", "gap")
@@ -26,14 +26,14 @@ KEPT, NO_COUNTERPART, OUTSIDE, DOUBTFUL, SHORT, GAP = range(len(REASONS))
 
 
 def network_from_matches(
-    cls: type[DislocationNetwork],
+    cls: type[AnyLines],
     matches: Sequence[Any],
     seen: ViewGeometry,
     offsets: ArrayLike | None = None,
     min_confidence: float = 0.5,
     min_length: float | None = None,
     max_gap: float | None = None,
-) -> DislocationNetwork:
+) -> AnyLines:
     """Network from one match for each view; the lines are those of view 0.
 
     Points are neither smoothed nor moved. Lengths are in units; by default 10 px for the shortest
@@ -173,10 +173,10 @@ AGREEMENT = Agreement()
 
 
 def join_networks(
-    networks: Sequence[DislocationNetwork],
+    networks: Sequence[AnyLines],
     min_length: float | None = None,
     masks: Sequence[np.ndarray] | None = None,
-) -> DislocationNetwork:
+) -> AnyLines:
     """Join the lines that pairs of views of one specimen agree on.
 
     Each point gets a vote of every other pair that has a line there, in the same direction and at

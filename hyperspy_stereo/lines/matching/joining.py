@@ -13,7 +13,7 @@ from hyperspy_stereo.geometry.polyline import arc_length, bridge, runs
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ def with_doubtful_stretches(match: MatchedLines, min_confidence: float) -> Match
     return replace(match, disparity=disparity, sigma=sigma, confidence=confidence, status=status)
 
 
-def with_whole_lines(network: DislocationNetwork) -> DislocationNetwork:
+def with_whole_lines(network: AnyLines) -> AnyLines:
     """Join lines (N points) whose ends lie near, point at each other and have the same depth."""
     if network.n_lines < 2:
         return network
@@ -119,8 +119,8 @@ def _far_end(partner: np.ndarray, end: int) -> int:
 
 
 def _joined(
-    network: DislocationNetwork, starts: np.ndarray, last: np.ndarray, partner: np.ndarray
-) -> DislocationNetwork:
+    network: AnyLines, starts: np.ndarray, last: np.ndarray, partner: np.ndarray
+) -> AnyLines:
     """The network with its lines in the order of their chains, gaps filled by straight pieces."""
     values = np.column_stack([network.points, network.sigma, network.confidence])
     lines, done = [], np.zeros(len(starts), bool)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 
 # Entries below metadata.Stereo, with x and y in pixels of the scan, and how near they mean a line.
@@ -13,7 +13,7 @@ JOINS, JUNCTIONS = "joins", "closed_junctions"
 RECORD_RADIUS_PX = 6.0
 
 
-def attached_ends(network: DislocationNetwork) -> list[tuple[int, int]]:
+def attached_ends(network: LineSet) -> list[tuple[int, int]]:
     """Return each end that was put on another line by hand and is still there, and that point."""
     recorded = network.provenance.get("Stereo", {}).get(JUNCTIONS)
     if not recorded or network.n_lines == 0:

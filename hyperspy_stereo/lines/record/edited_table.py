@@ -17,7 +17,7 @@ from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.records.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 MAX_ROUNDING_PX = 0.05  # by which a spreadsheet may have changed a point that was not edited
 MAX_DISAGREEMENT_PX = 3 * MAX_ROUNDING_PX  # of the two pairs of columns, which are rounded apart
@@ -39,7 +39,7 @@ def renumber_lines(numbers: np.ndarray) -> np.ndarray:
 
 
 def merge_scan_columns(
-    saved: DislocationNetwork, points: np.ndarray, in_scan: np.ndarray, file_name: str
+    saved: LineSet, points: np.ndarray, in_scan: np.ndarray, file_name: str
 ) -> np.ndarray:
     """Return the points (N, 3) of a table, moved where only scan_x, scan_y (N, 2) were edited."""
     geometry = saved.view_geometry
@@ -69,7 +69,7 @@ def merge_scan_columns(
     return points
 
 
-def warn_of_edited_vectors(network: DislocationNetwork, listed: np.ndarray, file_name: str) -> None:
+def warn_of_edited_vectors(network: LineSet, listed: np.ndarray, file_name: str) -> None:
     """Warn if the vectors (N, 3) that a table lists are not those of its network."""
     if (np.abs(listed - np.nan_to_num(vectors_up_to_sign(network))) > MAX_INDEX_ROUNDING).any():
         warnings.warn(
@@ -80,9 +80,7 @@ def warn_of_edited_vectors(network: DislocationNetwork, listed: np.ndarray, file
         )
 
 
-def apply_edited_rows(
-    saved: DislocationNetwork, rows: dict[str, np.ndarray], file_name: str
-) -> DislocationNetwork:
+def apply_edited_rows(saved: AnyLines, rows: dict[str, np.ndarray], file_name: str) -> AnyLines:
     """Return the network of edited `rows`, with all that the `saved` one knows of their lines."""
     edited = saved.replaced(
         points=rows["points"],
@@ -120,9 +118,7 @@ def apply_edited_rows(
     return edited
 
 
-def _inherit_labels(
-    saved: DislocationNetwork, edited: DislocationNetwork, sources: np.ndarray
-) -> list[int]:
+def _inherit_labels(saved: LineSet, edited: LineSet, sources: np.ndarray) -> list[int]:
     """Return the numbers that figures have printed on the lines; further lines get new ones."""
     unclaimed = dict(enumerate(labels_of(saved)))
     next_label = max(unclaimed.values(), default=-1) + 1

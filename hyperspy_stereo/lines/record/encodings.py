@@ -25,7 +25,7 @@ from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -56,7 +56,7 @@ class Encoding(NamedTuple):
     """Writes a part; and reads it for a network that has its points, or returns None."""
 
     write: Callable[[Any, Contents], None]
-    read: Callable[[Contents, DislocationNetwork], Any]
+    read: Callable[[Contents, LineSet], Any]
 
 
 def _as_json(key: str, encode: Callable[[Any], Any], decode: Callable[[Any], Any]) -> Encoding:
@@ -65,7 +65,7 @@ def _as_json(key: str, encode: Callable[[Any], Any], decode: Callable[[Any], Any
     def write(value: Any, contents: Contents) -> None:
         contents.meta[key] = encode(value)
 
-    def read(contents: Contents, network: DislocationNetwork) -> Any:
+    def read(contents: Contents, network: LineSet) -> Any:
         return decode(contents.meta[key]) if key in contents.meta else None
 
     return Encoding(write, read)
@@ -79,7 +79,7 @@ def _as_images(prefix: str, build: Callable[..., Any]) -> Encoding:
             for name, array in vars(value).items():
                 contents.arrays[prefix + name] = np.asarray(array)
 
-    def read(contents: Contents, network: DislocationNetwork) -> Any:
+    def read(contents: Contents, network: LineSet) -> Any:
         arrays = contents.arrays_of(prefix)
         return build(**arrays) if arrays else None
 
@@ -94,7 +94,7 @@ def _write_thickness(thickness: tuple[float, float], contents: Contents) -> None
     contents.meta["foil_thickness"] = list(thickness)
 
 
-def _read_thickness(contents: Contents, network: DislocationNetwork) -> tuple[float, float] | None:
+def _read_thickness(contents: Contents, network: LineSet) -> tuple[float, float] | None:
     if contents.meta["foil_thickness"] is None:
         return None
     thickness, error = contents.meta["foil_thickness"]
@@ -105,7 +105,7 @@ def _write_provenance(record: dict[str, Any], contents: Contents) -> None:
     contents.meta["provenance"] = json.dumps(record)
 
 
-def _read_provenance(contents: Contents, network: DislocationNetwork) -> dict[str, Any]:
+def _read_provenance(contents: Contents, network: LineSet) -> dict[str, Any]:
     return record_from_text(contents.meta.get("provenance"))
 
 
@@ -115,7 +115,7 @@ def _write_views(views: tuple[MatchedLines, ...], contents: Contents) -> None:
         contents.arrays |= {f"view{number}_{name}": getattr(view, name) for name in VIEW_FIELDS}
 
 
-def _read_views(contents: Contents, network: DislocationNetwork) -> tuple[MatchedLines, ...]:
+def _read_views(contents: Contents, network: LineSet) -> tuple[MatchedLines, ...]:
     return tuple(
         ViewPoints(*(contents.arrays[f"view{number}_{name}"] for name in VIEW_FIELDS))
         for number in range(contents.meta["views"])
@@ -127,7 +127,7 @@ def _write_fit(fit: RefinedLines, contents: Contents) -> None:
     contents.arrays |= arrays
 
 
-def _read_fit(contents: Contents, network: DislocationNetwork) -> RefinedLines | None:
+def _read_fit(contents: Contents, network: LineSet) -> RefinedLines | None:
     if contents.meta.get("fit") is None or not contents.has_point_array("fit_fitted", "its fit is"):
         return None
     lines = [line / network.pixel_size for line in network.lines]
@@ -139,7 +139,7 @@ def _write_burgers(burgers: np.ndarray, contents: Contents) -> None:
     contents.arrays["burgers"] = np.nan_to_num(burgers)  # zero is no Burgers vector
 
 
-def _read_burgers(contents: Contents, network: DislocationNetwork) -> np.ndarray | None:
+def _read_burgers(contents: Contents, network: LineSet) -> np.ndarray | None:
     if not contents.has_point_array("burgers", "its Burgers vectors are"):
         return None
     vectors = contents.arrays["burgers"]
@@ -150,7 +150,7 @@ def _write_match(match: Match, contents: Contents) -> None:
     contents.arrays |= match_arrays(match, contents.with_images)
 
 
-def _read_match(contents: Contents, network: DislocationNetwork) -> Match | None:
+def _read_match(contents: Contents, network: LineSet) -> Match | None:
     if not contents.has_point_array("match_support", "its match is"):
         return None
     return match_from_arrays(contents.arrays)
@@ -160,7 +160,7 @@ def _write_series(series: Series, contents: Contents) -> None:
     contents.arrays |= series.arrays(contents.with_images)
 
 
-def _read_series(contents: Contents, network: DislocationNetwork) -> Series | None:
+def _read_series(contents: Contents, network: LineSet) -> Series | None:
     if not contents.has_point_array("series_junctions", "what its scans show is"):
         return None
     return Series.of_arrays(contents.arrays)
@@ -172,7 +172,7 @@ def _write_field_map(field_map: FieldMap, contents: Contents) -> None:
         contents.arrays[f"field_{name}"] = values.astype(np.uint8) if is_mask else values
 
 
-def _read_field_map(contents: Contents, network: DislocationNetwork) -> FieldMap | None:
+def _read_field_map(contents: Contents, network: LineSet) -> FieldMap | None:
     maps = contents.arrays_of("field_")
     if not maps:
         return None

@@ -15,18 +15,18 @@ from hyperspy_stereo.records.provenance import stereo_entry
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 ENTRY = "line_labels"  # below metadata.Stereo
 
 
-def labels_of(network: DislocationNetwork) -> list[int]:
+def labels_of(network: LineSet) -> list[int]:
     """Return the label of each line."""
     labels = list(stereo_entry(network, ENTRY, default=[]))
     return labels if len(labels) == network.n_lines else list(range(network.n_lines))
 
 
-def find_numbered_lines(network: DislocationNetwork, numbers: int | Sequence[int]) -> list[int]:
+def find_numbered_lines(network: LineSet, numbers: int | Sequence[int]) -> list[int]:
     """Return the indices of the lines that figures print with some `numbers`."""
     labels = labels_of(network)
     given = np.ravel(numbers).tolist()
@@ -45,7 +45,7 @@ def with_new_labels(labels: Sequence[int], n_lines: int) -> list[int]:
     return [*labels, *range(first_unused, first_unused + n_lines - len(labels))]
 
 
-def set_labels(network: DislocationNetwork, labels: Sequence[int]) -> None:
+def set_labels(network: LineSet, labels: Sequence[int]) -> None:
     """Record the labels of a network's lines; without any, they are numbered anew."""
     record = network.provenance
     record.setdefault("Stereo", {}).pop(ENTRY, None)
@@ -54,7 +54,7 @@ def set_labels(network: DislocationNetwork, labels: Sequence[int]) -> None:
     network.provenance = record
 
 
-def add_label_column(table: pd.DataFrame, network: DislocationNetwork) -> None:
+def add_label_column(table: pd.DataFrame, network: LineSet) -> None:
     """Give a table with a row for each `line` their labels, if any differs from its index."""
     labels = labels_of(network)
     if labels != list(range(network.n_lines)):

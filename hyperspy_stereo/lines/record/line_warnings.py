@@ -13,16 +13,14 @@ from hyperspy_stereo.records.doubts import Doubt, doubt_of, reword
 from hyperspy_stereo.records.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 OF_EACH_LINE = (Doubt.LINES_REFUTED, Doubt.JOINS_CONTRADICTED)
 OF_LINES_TOGETHER = (Doubt.VECTOR_CONTRADICTED,)  # it ends with any of them
 LISTED_LINES = re.compile(r"\b([Ll]ines? )(\d+(?:(?:, | and )\d+)*)")
 
 
-def hand_on_warnings(
-    before: DislocationNetwork, after: DislocationNetwork, sources: np.ndarray
-) -> None:
+def hand_on_warnings(before: LineSet, after: LineSet, sources: np.ndarray) -> None:
     """Rewrite the warnings of a changed network, each of whose points has one of the `sources`."""
     is_known = sources != UNKNOWN
     old_labels = np.array(labels_of(before), int)[before.line_index[sources[is_known]]]

@@ -28,7 +28,7 @@ from hyperspy_stereo.lines.series.record import Series
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 class Basis(Enum):
@@ -64,39 +64,37 @@ class Part:
     name: str
     basis: Basis
     encoding: encodings.Encoding
-    rescale: Callable[[Any, Rescaling, DislocationNetwork], Any] | None = None
+    rescale: Callable[[Any, Rescaling, LineSet], Any] | None = None
     take: Callable[[Any, PointChange], Any] | None = None
-    complete: Callable[[Any, DislocationNetwork, DislocationNetwork], Any] | None = None
+    complete: Callable[[Any, LineSet, LineSet], Any] | None = None
 
 
-def _rescale_rejected(rejected: dict, change: Rescaling, network: DislocationNetwork) -> dict:
+def _rescale_rejected(rejected: dict, change: Rescaling, network: LineSet) -> dict:
     return {reason: (n, length * change.lateral) for reason, (n, length) in rejected.items()}
 
 
 def _rescale_thickness(
-    thickness: tuple[float, float], change: Rescaling, network: DislocationNetwork
+    thickness: tuple[float, float], change: Rescaling, network: LineSet
 ) -> tuple[float, float]:
     factor = change.axial if has_fitted_thickness(network) else change.given
     return thickness[0] * factor, thickness[1] * factor
 
 
-def _rescale_field_map(maps: FieldMap, change: Rescaling, network: DislocationNetwork) -> FieldMap:
+def _rescale_field_map(maps: FieldMap, change: Rescaling, network: LineSet) -> FieldMap:
     return replace(maps, thickness=float(change.axial) * maps.thickness)
 
 
-def _rescale_images(
-    images: SourceImages, change: Rescaling, network: DislocationNetwork
-) -> SourceImages:
+def _rescale_images(images: SourceImages, change: Rescaling, network: LineSet) -> SourceImages:
     if not change.changes_angle:
         return images
     return replace(images, incidence=change.angular * images.incidence)
 
 
-def _rescale_match(match: Match, change: Rescaling, network: DislocationNetwork) -> Match:
+def _rescale_match(match: Match, change: Rescaling, network: LineSet) -> Match:
     return replace(match, step=match.step * change.lateral_nm, angles=match.angles * change.angular)
 
 
-def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwork) -> Series:
+def _rescale_series(series: Series, change: Rescaling, network: LineSet) -> Series:
     matches = tuple(_rescale_match(match, change, network) for match in series.matches)
     axial_nm = change.lateral_nm * change.axial / change.lateral
     agreement = series.agreement and rescale_agreement(
@@ -113,34 +111,28 @@ def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwo
     )
 
 
-def _rescale_fit(
-    fit: RefinedLines, change: Rescaling, network: DislocationNetwork
-) -> RefinedLines | None:
+def _rescale_fit(fit: RefinedLines, change: Rescaling, network: LineSet) -> RefinedLines | None:
     return None if change.changes_angle else fit
 
 
-def _adopt(part: Any, stored: DislocationNetwork, present: DislocationNetwork) -> Any:
+def _adopt(part: Any, stored: LineSet, present: LineSet) -> Any:
     return part
 
 
-def _complete_field_map(
-    maps: FieldMap, stored: DislocationNetwork, present: DislocationNetwork
-) -> FieldMap | None:
+def _complete_field_map(maps: FieldMap, stored: LineSet, present: LineSet) -> FieldMap | None:
     if stored.field_map is None and _have_same("Detection.weights.sha256", stored, present):
         return maps  # files before format 11 lack it
     return stored.field_map
 
 
 def _complete_images(
-    images: SourceImages, stored: DislocationNetwork, present: DislocationNetwork
+    images: SourceImages, stored: LineSet, present: LineSet
 ) -> SourceImages | None:
     has_same_shape = stored.image_shape == present.image_shape
     return images if has_same_shape and np.allclose(stored.to_scan, present.to_scan) else None
 
 
-def _complete_match(
-    match: Match, stored: DislocationNetwork, present: DislocationNetwork
-) -> Match | None:
+def _complete_match(match: Match, stored: LineSet, present: LineSet) -> Match | None:
     if stored.match is None or not _have_same("Refinement.digest", stored, present):
         return stored.match
     return replace(
@@ -148,9 +140,7 @@ def _complete_match(
     )
 
 
-def _complete_series(
-    series: Series, stored: DislocationNetwork, present: DislocationNetwork
-) -> Series | None:
+def _complete_series(series: Series, stored: LineSet, present: LineSet) -> Series | None:
     if not _have_same("Series.fingerprints", stored, present):
         return stored.series
     if stored.series is not None:
@@ -171,7 +161,7 @@ def _complete_series(
     return point_values.take_series(series, PointChange(present, stored, sources))
 
 
-def _have_same(entry: str, first: DislocationNetwork, second: DislocationNetwork) -> bool:
+def _have_same(entry: str, first: LineSet, second: LineSet) -> bool:
     """Return whether two networks have an entry below ``metadata.Stereo``, and agree on it."""
     value = first.metadata.get_item(f"Stereo.{entry}")
     return value is not None and value == second.metadata.get_item(f"Stereo.{entry}")
@@ -221,13 +211,13 @@ PARTS = (
 )
 
 
-def parts_of(network: DislocationNetwork) -> list[tuple[Part, Any]]:
+def parts_of(network: LineSet) -> list[tuple[Part, Any]]:
     """Return the parts that a network has, each with its value."""
     values = [(part, getattr(network, part.name)) for part in PARTS]
     return [(part, value) for part, value in values if value is not None]
 
 
-def hand_on(before: DislocationNetwork, after: DislocationNetwork) -> None:
+def hand_on(before: LineSet, after: LineSet) -> None:
     """Give a changed network the parts that hold for it as they are."""
     unchanged = {Basis.SPECIMEN}
     if np.array_equal(after.line_index, before.line_index):
@@ -240,9 +230,7 @@ def hand_on(before: DislocationNetwork, after: DislocationNetwork) -> None:
             setattr(after, part.name, value)
 
 
-def hand_on_point_values(
-    before: DislocationNetwork, after: DislocationNetwork, sources: np.ndarray
-) -> None:
+def hand_on_point_values(before: LineSet, after: LineSet, sources: np.ndarray) -> None:
     """Give each point of a changed network the values of its source, an index or `UNKNOWN`."""
     for part, value in parts_of(before):
         if part.take is not None:
@@ -250,15 +238,13 @@ def hand_on_point_values(
     hand_on_warnings(before, after, sources)
 
 
-def hand_on_rescaled(
-    before: DislocationNetwork, after: DislocationNetwork, change: Rescaling
-) -> None:
+def hand_on_rescaled(before: LineSet, after: LineSet, change: Rescaling) -> None:
     """Give the same lines in another calibration all their parts."""
     for part, value in parts_of(before):
         setattr(after, part.name, part.rescale(value, change, before) if part.rescale else value)
 
 
-def complete_parts(stored: DislocationNetwork, present: DislocationNetwork) -> None:
+def complete_parts(stored: LineSet, present: LineSet) -> None:
     """Give stored lines what their file omits, from lines of the same data and calibration."""
     for part, value in parts_of(present):
         if part.complete is not None:

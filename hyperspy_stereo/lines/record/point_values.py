@@ -13,7 +13,7 @@ from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.lines.series.record import OF_VERDICTS, Choice, Series
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 UNKNOWN = -1  # as the source of a point that is new
 COINCIDENT_PX = 1e-6  # points this near were given as one, and not measured
@@ -26,8 +26,8 @@ DEPTH_WEIGHT = 1e-3  # of that distance: depth only tells apart what coincides i
 class PointChange(NamedTuple):
     """Two networks of one frame, and for each point `after` the index of its source `before`."""
 
-    before: DislocationNetwork
-    after: DislocationNetwork
+    before: LineSet
+    after: LineSet
     sources: np.ndarray
 
 
@@ -76,7 +76,7 @@ def take_series(series: Series, change: PointChange) -> Series:
     )
 
 
-def find_sources(before: DislocationNetwork, after: DislocationNetwork) -> np.ndarray:
+def find_sources(before: LineSet, after: LineSet) -> np.ndarray:
     """Return the sources of points that were edited elsewhere, by their positions in the image.
 
     Lines may have been deleted, renumbered, trimmed, split, rounded or moved in depth. A line that

@@ -14,7 +14,7 @@ from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import doubts_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 DOUBTS_OF_SIGNS = {
     Doubt.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
@@ -25,7 +25,7 @@ DOUBTS_OF_SIGNS = {
 }
 
 
-def describe_signs(network: DislocationNetwork) -> str:
+def describe_signs(network: LineSet) -> str:
     """Return a sentence for an exported file on whether the signs of b can be trusted."""
     is_any_known = not np.isnan(vectors_up_to_sign(network)).all()
     if kind_of(network).oriented_by == "notes":
@@ -45,7 +45,7 @@ def describe_signs(network: DislocationNetwork) -> str:
     return "Signs of b were measured from the contrast of the lines."
 
 
-def describe_handedness(network: DislocationNetwork) -> str:
+def describe_handedness(network: LineSet) -> str:
     """Return what the signs and the handedness of a network of images rest on, as a predicate.
 
     It has no comma, which the head of a ``.csv`` would have to escape.
@@ -70,7 +70,7 @@ def describe_handedness(network: DislocationNetwork) -> str:
     )
 
 
-def describe_open_signs(network: DislocationNetwork, treatment: str) -> list[str]:
+def describe_open_signs(network: LineSet, treatment: str) -> list[str]:
     """Return sentences for an exported file on the lines with ±b and their `treatment`, if any."""
     lines = lines_with_open_sign(network)
     if not lines:
@@ -78,7 +78,7 @@ def describe_open_signs(network: DislocationNetwork, treatment: str) -> list[str
     return [f"Lines whose b has an open sign (+/-b): {' '.join(map(str, lines))}.", treatment]
 
 
-def _find_doubts(network: DislocationNetwork) -> list[str]:
+def _find_doubts(network: LineSet) -> list[str]:
     flags = doubts_of(network)
     doubts = [meaning for doubt, meaning in DOUBTS_OF_SIGNS.items() if doubt in flags]
     agreement = None if network.series is None else network.series.agreement

@@ -28,7 +28,7 @@ from hyperspy_stereo.lines.series.verdicts import (
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.frame import CrystalFrame
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # Probabilities among the candidates, for a line that is one true dislocation:
 MIN_SET_PROBABILITY = 0.8
@@ -68,7 +68,7 @@ class Answer(NamedTuple):
     basis: str = ""
 
 
-def list_answers(network: DislocationNetwork) -> list[Answer]:
+def list_answers(network: LineSet) -> list[Answer]:
     """Return the answer for each line of a series."""
     series, frame = series_of(network, "class_table"), network.crystal_frame
     answers = [Answer()] * network.n_lines
@@ -135,7 +135,7 @@ def label_vectors(answer: Answer, frame: CrystalFrame | None) -> list[str]:
     return [unsigned_label(uvw, frame) for uvw in answer.vectors]
 
 
-def list_classes(network: DislocationNetwork) -> list[str]:
+def list_classes(network: LineSet) -> list[str]:
     """Return the classes of the candidates of a series, the shortest vectors first."""
     uvw, frame = series_of(network, "class_table").candidates, network.crystal_frame
     if frame is None:
@@ -164,7 +164,7 @@ def match_up_to_sign(some: np.ndarray, others: np.ndarray) -> np.ndarray:
     return np.minimum(cdist(some, others), cdist(some, -others)) < MAX_INDEX_ERROR
 
 
-def find_contradictions(network: DislocationNetwork) -> np.ndarray:
+def find_contradictions(network: LineSet) -> np.ndarray:
     """Return which verdicts (n_lines, S) disagree with the g·b of the vector that is given."""
     reflections = series_of(network, "evidence_table").reflections
     firsts = np.searchsorted(network.line_index, range(network.n_lines))

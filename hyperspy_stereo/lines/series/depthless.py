@@ -13,18 +13,18 @@ import numpy as np
 from hyperspy_stereo.lines.series.kinds import series_entry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 NO_DEPTH = "no depth"
 LENGTH_PER_PROJECTED = 4 / np.pi  # for lines that run in all directions alike
 
 
-def is_planar(network: DislocationNetwork) -> bool:
+def is_planar(network: LineSet) -> bool:
     """Return whether a network comes from images without tilts."""
     return series_entry(network, "depth_advice") is not None
 
 
-def lacks_depth(network: DislocationNetwork) -> np.ndarray:
+def lacks_depth(network: LineSet) -> np.ndarray:
     """Return which points (N,) have no measured depth."""
     series = network.series
     if series is None or series._lacks_depth is None or is_planar(network):
@@ -32,12 +32,12 @@ def lacks_depth(network: DislocationNetwork) -> np.ndarray:
     return series._lacks_depth.astype(bool)
 
 
-def find_depthless_lines(network: DislocationNetwork) -> np.ndarray:
+def find_depthless_lines(network: LineSet) -> np.ndarray:
     """Return which lines (n_lines,) have no measured depth."""
     return np.bincount(network.line_index, lacks_depth(network), network.n_lines) > 0
 
 
-def require_depths(network: DislocationNetwork, wanted: str) -> None:
+def require_depths(network: LineSet, wanted: str) -> None:
     """Refuse what is `wanted` of a planar series, and say what would give it."""
     if is_planar(network):
         raise ValueError(

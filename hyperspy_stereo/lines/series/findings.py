@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import arc_length
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 ALL_IMAGES = -1
 
@@ -126,13 +126,13 @@ def stretch_findings(findings: Iterable[Finding], factor: float) -> tuple[Findin
     )
 
 
-def list_set_aside(network: DislocationNetwork) -> list[Finding]:
+def list_set_aside(network: LineSet) -> list[Finding]:
     """Return the lines of the images that were not taken for dislocations."""
     findings = () if network.series is None else network.series._findings
     return [each for each in findings if not each.kind.is_sheet]
 
 
-def measure_set_aside(network: DislocationNetwork) -> dict[Kind, float]:
+def measure_set_aside(network: LineSet) -> dict[Kind, float]:
     """Return the length of each kind that was set aside, in the unit of the network."""
     lengths: dict[Kind, float] = defaultdict(float)
     for finding in list_set_aside(network):
@@ -140,20 +140,20 @@ def measure_set_aside(network: DislocationNetwork) -> dict[Kind, float]:
     return dict(sorted(lengths.items()))
 
 
-def list_sheets(network: DislocationNetwork) -> list[Finding]:
+def list_sheets(network: LineSet) -> list[Finding]:
     """Return the fault candidates and the boundaries of a series."""
     findings = () if network.series is None else network.series._findings
     return [each for each in findings if each.kind.is_sheet]
 
 
-def line_roles(network: DislocationNetwork) -> np.ndarray:
+def line_roles(network: LineSet) -> np.ndarray:
     """Return the `Role` (n_lines,) of each line."""
     if network.series is None or network.series._roles is None:
         return np.full(network.n_lines, Role.LINE)
     return network.series._roles[np.searchsorted(network.line_index, range(network.n_lines))]
 
 
-def measure_fraction_aside(network: DislocationNetwork) -> float:
+def measure_fraction_aside(network: LineSet) -> float:
     """Return the fraction of all traced length that was set aside."""
     length = sum(measure_set_aside(network).values())
     return length / (length + network.total_length)

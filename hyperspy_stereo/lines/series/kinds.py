@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from hyperspy_stereo.records.provenance import stereo_entry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 @dataclass(frozen=True)
@@ -69,11 +69,11 @@ KINDS = {
 }
 
 
-def series_entry(network: DislocationNetwork, name: str, default: Any = None) -> Any:
+def series_entry(network: LineSet, name: str, default: Any = None) -> Any:
     """Return one entry of ``metadata.Stereo.Series``, without the cost of copying the record."""
     return stereo_entry(network, "Series", name, default=default)
 
 
-def kind_of(network: DislocationNetwork) -> RecordingKind:
+def kind_of(network: LineSet) -> RecordingKind:
     """Return the kind of a network's recordings; a single scan or a pair has that of scans."""
     return KINDS[series_entry(network, "kind", "scans")]

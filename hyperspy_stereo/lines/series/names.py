@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
 def name_image(index: int, files: Sequence[str] = ()) -> str:
@@ -24,13 +24,13 @@ def list_images(names: Sequence[str], is_meant: Iterable[bool]) -> str:
     return "each image" if len(meant) == len(names) else ", ".join(meant)
 
 
-def image_number(network: DislocationNetwork, index: int) -> int:
+def image_number(network: LineSet, index: int) -> int:
     """Return the number in the name of a result's image; it stays if other images are left out."""
     given_indices = series_entry(network, "image_indices")
     return int(index if given_indices is None else given_indices[index]) + 1
 
 
-def name_recording(network: DislocationNetwork, index: int) -> str:
+def name_recording(network: LineSet, index: int) -> str:
     """Return a name such as "image 3" or "scan 2" for a recording of a result."""
     return f"{kind_of(network).noun} {image_number(network, index)}"
 

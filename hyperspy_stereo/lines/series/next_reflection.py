@@ -13,12 +13,12 @@ from hyperspy_stereo.lines.series.open_signs import MAX_INDEX_ERROR, vectors_up_
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 GOOD_ENOUGH = 0.9  # of the lines that the best reflection decides, for a more convenient one
 
 
-def advise_reflection(network: DislocationNetwork) -> str:
+def advise_reflection(network: LineSet) -> str:
     """Return a phrase that names the reflection to record next; "" if none would decide a line."""
     series, frame = network.series, network.crystal_frame
     reachable = np.reshape(series_entry(network, "reachable_g", []), (-1, 3))

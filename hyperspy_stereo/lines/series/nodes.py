@@ -13,7 +13,7 @@ from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 INDEX_TOLERANCE = 1e-3
 HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; nearer, it was bent
@@ -55,7 +55,7 @@ def can_add_up(vectors: np.ndarray, has_open_sign: np.ndarray) -> bool:
     return bool((np.abs(signs @ vectors) < INDEX_TOLERANCE).all(axis=1).any())
 
 
-def find_nodes(network: DislocationNetwork) -> list[Node]:
+def find_nodes(network: LineSet) -> list[Node]:
     """Return a node for each position at which any line ends."""
     is_first = np.diff(network.line_index, prepend=-1) != 0
     senses = is_first.astype(int) - np.roll(is_first, -1)
@@ -70,14 +70,14 @@ def find_nodes(network: DislocationNetwork) -> list[Node]:
     return [Node(points, senses[points]) for points in distinct]
 
 
-def is_unresolved(network: DislocationNetwork, point: int, n_arms: int) -> bool:
+def is_unresolved(network: LineSet, point: int, n_arms: int) -> bool:
     """Return whether micrographs leave open if the arms of the node at a point join, or how."""
     if network.series is None or n_arms <= 2 or not is_by_geometry(network):
         return False
     return n_arms > MAX_RESOLVED_ARMS or network.series.junctions[point] < MIN_RESOLVED_PROBABILITY
 
 
-def find_crossings(network: DislocationNetwork) -> np.ndarray:
+def find_crossings(network: LineSet) -> np.ndarray:
     """Return which points (N,) of a series are in nodes at which lines merely pass each other.
 
     Each line keeps its vector there, and its direction. A kink shows that lines have reacted,
@@ -110,7 +110,7 @@ def _measure_turn(arms: list[np.ndarray], pixel_size: float) -> float:
     return float(np.degrees(np.arccos(np.clip(cosine, -1, 1))))
 
 
-def find_open_nodes(network: DislocationNetwork) -> list[Node]:
+def find_open_nodes(network: LineSet) -> list[Node]:
     """Return the nodes that a series has marked as open."""
     if network.series is None or network.series.is_open is None:
         return []
@@ -118,7 +118,7 @@ def find_open_nodes(network: DislocationNetwork) -> list[Node]:
     return [node for node in find_nodes(network) if open_points.intersection(node.points.tolist())]
 
 
-def find_incomplete_nodes(network: DislocationNetwork) -> list[Node]:
+def find_incomplete_nodes(network: LineSet) -> list[Node]:
     """Return the open nodes of a series, and junctions that have lost an arm, also near a face."""
     series = network.series
     if series is None or series.is_open is None:
@@ -131,7 +131,7 @@ def find_incomplete_nodes(network: DislocationNetwork) -> list[Node]:
     ]
 
 
-def likeliest_vectors(network: DislocationNetwork) -> np.ndarray:
+def likeliest_vectors(network: LineSet) -> np.ndarray:
     """Return the vector (N, 3) at each point, also if it is unsure; NaN if it was never fitted."""
     series = network.series
     assert series is not None and network.burgers is not None

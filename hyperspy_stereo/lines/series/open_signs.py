@@ -14,16 +14,14 @@ from hyperspy_stereo.lines.series.record import is_by_geometry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.frame import CrystalFrame
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_INDEX_ERROR = 1e-4  # of two candidates that are opposite
 MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast; nine in ten are then right
 ALL = slice(None)
 
 
-def min_signed_probability(
-    network: DislocationNetwork, min_probability: float | None = None
-) -> float:
+def min_signed_probability(network: LineSet, min_probability: float | None = None) -> float:
     """Return the probability from which a vector is given with its sign.
 
     It is infinite while the mirror image or the sign of g is open. `min_probability` is that of
@@ -36,7 +34,7 @@ def min_signed_probability(
     return max(min_probability, MIN_SIGNED_PROBABILITY if is_by_geometry(network) else 0.0)
 
 
-def open_sign_vectors(network: DislocationNetwork, points: np.ndarray | slice = ALL) -> np.ndarray:
+def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.ndarray:
     """Return the vector (N, 3) with its likelier sign where it is given as ±b; elsewhere NaN.
 
     A vector is given as ±b if it has no signed one, but b and -b together reach the recorded
@@ -59,17 +57,17 @@ def open_sign_vectors(network: DislocationNetwork, points: np.ndarray | slice = 
     return vectors
 
 
-def has_open_sign(network: DislocationNetwork) -> np.ndarray:
+def has_open_sign(network: LineSet) -> np.ndarray:
     """Return which points (N,) have a vector that is given as ±b."""
     return np.isfinite(open_sign_vectors(network)[:, 0])
 
 
-def lines_with_open_sign(network: DislocationNetwork) -> list[int]:
+def lines_with_open_sign(network: LineSet) -> list[int]:
     """Return the indices of the lines whose vector is given as ±b."""
     return np.unique(network.line_index[has_open_sign(network)]).tolist()
 
 
-def vectors_up_to_sign(network: DislocationNetwork, points: np.ndarray | slice = ALL) -> np.ndarray:
+def vectors_up_to_sign(network: LineSet, points: np.ndarray | slice = ALL) -> np.ndarray:
     """Return the signed vectors (N, 3) together with those given as ±b; NaN where there is none."""
     vectors = open_sign_vectors(network, points)
     if network.burgers is None:

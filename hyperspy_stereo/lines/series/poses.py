@@ -14,12 +14,12 @@ from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.kinds import series_entry
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_ERROR_PX = 0.1  # between a pose and the positions that a series has stored
 
 
-def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
+def scan_poses(network: LineSet) -> np.ndarray | None:
     """Return the poses (S, 3, 4) from ``points_in_scan`` to the px of each scan.
 
     None if they are not known, or no longer hold, as after the angle has been rescaled.
@@ -33,7 +33,7 @@ def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
     return poses if errors[~lacks_depth(network)].max(initial=0) < MAX_ERROR_PX else None
 
 
-def stored_part(network: DislocationNetwork) -> tuple[tuple[int, int], np.ndarray] | None:
+def stored_part(network: LineSet) -> tuple[tuple[int, int], np.ndarray] | None:
     """Return the shape of the first recording, and the map (2, 3) from its px to the network's.
 
     None unless a series has binned or cropped that recording, so that its pixels are others.
@@ -45,7 +45,7 @@ def stored_part(network: DislocationNetwork) -> tuple[tuple[int, int], np.ndarra
     return (rows, columns), invert_affine(poses[0][:2, [0, 1, 3]])
 
 
-def positions_in_scans(network: DislocationNetwork, points: np.ndarray) -> np.ndarray:
+def positions_in_scans(network: LineSet, points: np.ndarray) -> np.ndarray:
     """Return x and y (n, S, 2) in the px of each scan, for points (n, 3) of the first scan.
 
     Without poses, the positions that the series has stored for its own points are continued.
@@ -59,7 +59,7 @@ def positions_in_scans(network: DislocationNetwork, points: np.ndarray) -> np.nd
     return moved_points(affine.T, points).reshape(-1, n_scans, 2)
 
 
-def measure_offsets(network: DislocationNetwork) -> np.ndarray:
+def measure_offsets(network: LineSet) -> np.ndarray:
     """Return the px (N, S, 2) by which the images show lines without depths beside their poses."""
     assert network.series is not None
     offsets = np.zeros(network.series.positions.shape)

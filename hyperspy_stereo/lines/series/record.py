@@ -22,7 +22,7 @@ from hyperspy_stereo.lines.series.prediction import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
 NO_VERDICT = 255
@@ -223,7 +223,7 @@ def _with_prefix(arrays: dict[str, np.ndarray], prefix: str) -> dict[str, np.nda
     return {name.removeprefix(prefix): arrays[name] for name in arrays if name.startswith(prefix)}
 
 
-def series_of(network: DislocationNetwork, method: str) -> Series:
+def series_of(network: LineSet, method: str) -> Series:
     """Return the series of a network, or say that a `method` needs one."""
     if network.series is None:
         raise ValueError(
@@ -234,27 +234,27 @@ def series_of(network: DislocationNetwork, method: str) -> Series:
     return network.series
 
 
-def series_record(network: DislocationNetwork) -> dict[str, Any]:
+def series_record(network: LineSet) -> dict[str, Any]:
     """Return ``metadata.Stereo.Series`` as plain values; it is empty for other networks."""
     return network.provenance.get("Stereo", {}).get("Series", {})
 
 
-def is_by_geometry(network: DislocationNetwork) -> bool:
+def is_by_geometry(network: LineSet) -> bool:
     """Return whether a series has its lines from their parallax, without a model of contrast."""
     return series_entry(network, "courses") == "geometry"
 
 
-def step_units(network: DislocationNetwork) -> str:
+def step_units(network: LineSet) -> str:
     """Return the unit of the ``steps`` of a series: "nm", or "px" for images without a scale."""
     return "px" if is_planar(network) and network.units == "px" else "nm"
 
 
-def recording_noun(network: DislocationNetwork) -> str:
+def recording_noun(network: LineSet) -> str:
     """Return what texts call one recording of a series: "image" or "scan"."""
     return kind_of(network).noun
 
 
-def fitted_pixel_size(network: DislocationNetwork) -> float:
+def fitted_pixel_size(network: LineSet) -> float:
     """Return the size of the pixels in which the lines were found, in the unit of the network.
 
     The errors of the lines scale with it. It exceeds ``pixel_size`` if images were binned.
@@ -264,7 +264,7 @@ def fitted_pixel_size(network: DislocationNetwork) -> float:
     return network.pixel_size * series_entry(network, "binning", [1])[0]
 
 
-def depths_to_show(network: DislocationNetwork) -> tuple[np.ndarray, str]:
+def depths_to_show(network: LineSet) -> tuple[np.ndarray, str]:
     """Return the depths (N,) that colours and histograms show, and their name.
 
     Across a whole field, z would show little but the inclination of the foil.
@@ -283,14 +283,14 @@ def choices_of(series: Series) -> np.ndarray:
     return series.chosen_by
 
 
-def first_image(network: DislocationNetwork) -> np.ndarray | None:
+def first_image(network: LineSet) -> np.ndarray | None:
     """Return the first image of a series, unless the network has a refocused one to be drawn on."""
     if network.series is None or not network.series.images or network.refocused_image is not None:
         return None
     return network.series.images[0]
 
 
-def reflection_labels(network: DislocationNetwork) -> list[str]:
+def reflection_labels(network: LineSet) -> list[str]:
     """Return the g of each recording of a series, such as (1-11), or `UNKNOWN_G`."""
     assert network.series is not None
     hexagonal = network.crystal_frame is not None and network.crystal_frame.hexagonal
@@ -308,7 +308,7 @@ def choose_recordings(reflections: np.ndarray, max_count: int) -> list[int]:
     return sorted(chosen)
 
 
-def scan_names(network: DislocationNetwork) -> list[str]:
+def scan_names(network: LineSet) -> list[str]:
     """Return the reflection of each scan, with the number of the scan if another has it too."""
     labels = reflection_labels(network)
     noun = recording_noun(network)
@@ -319,7 +319,7 @@ def scan_names(network: DislocationNetwork) -> list[str]:
     ]
 
 
-def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:
+def find_scan(network: LineSet, fingerprint: str) -> int | None:
     """Return the index of a scan in the series of a network, by its image; None if it has none."""
     recorded = series_record(network).get("fingerprints", [])
     return next((n for n, each in enumerate(recorded) if is_same_image(fingerprint, each)), None)

@@ -14,22 +14,22 @@ from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.record import is_in_each_field
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 
-def find_placed_images(network: DislocationNetwork) -> np.ndarray:
+def find_placed_images(network: LineSet) -> np.ndarray:
     """Return which recordings (S,) of a series are placed on each other."""
     n_recordings = 0 if network.series is None else len(network.series.steps)
     return np.array(series_entry(network, "is_placed", [True] * n_recordings), bool)
 
 
-def name_unplaced_images(network: DislocationNetwork) -> list[str]:
+def name_unplaced_images(network: LineSet) -> list[str]:
     """Return the names of the images that are not placed."""
     unplaced = np.flatnonzero(~find_placed_images(network))
     return [series_entry(network, "names")[index] for index in unplaced]
 
 
-def find_unplaced_lines(network: DislocationNetwork) -> np.ndarray:
+def find_unplaced_lines(network: LineSet) -> np.ndarray:
     """Return which lines (n_lines,) are seen only in an image that is not placed."""
     is_placed = find_placed_images(network)
     if network.series is None or is_placed.all():

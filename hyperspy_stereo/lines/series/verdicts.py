@@ -12,7 +12,7 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_each_field, series_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.line_set import LineSet
 
 MIN_VISIBLE_G_DOT_B = 0.4
 # Mean probabilities of a line, by which scans and the results of version 0.6 are judged.
@@ -50,23 +50,23 @@ SHOWN = Verdict.STRONG, Verdict.VISIBLE
 EXTINCT = Verdict.RESIDUAL, Verdict.INVISIBLE
 
 
-def line_verdicts(network: DislocationNetwork) -> np.ndarray:
+def line_verdicts(network: LineSet) -> np.ndarray:
     """Return the `Verdict` (n_lines, S) of each line in each recording, with those by hand."""
     by_hand = verdicts_by_hand(network)
     return np.where(by_hand == NO_VERDICT, measured_verdicts(network), by_hand)
 
 
-def overruled(network: DislocationNetwork) -> np.ndarray:
+def overruled(network: LineSet) -> np.ndarray:
     """Return which verdicts (n_lines, S) were given by hand."""
     return verdicts_by_hand(network) != NO_VERDICT
 
 
-def verdicts_by_hand(network: DislocationNetwork) -> np.ndarray:
+def verdicts_by_hand(network: LineSet) -> np.ndarray:
     """Return the verdicts (n_lines, S) that the user gave; elsewhere `NO_VERDICT`."""
     return _prevailing(network, series_of(network, "contrast_table")._verdicts_by_hand)
 
 
-def measured_verdicts(network: DislocationNetwork) -> np.ndarray:
+def measured_verdicts(network: LineSet) -> np.ndarray:
     """Return the verdicts (n_lines, S) before any was overruled."""
     series = series_of(network, "contrast_table")
     verdicts = _prevailing(network, series._verdicts)
@@ -76,7 +76,7 @@ def measured_verdicts(network: DislocationNetwork) -> np.ndarray:
     return verdicts
 
 
-def remaining_vectors(network: DislocationNetwork, line: int) -> np.ndarray:
+def remaining_vectors(network: LineSet, line: int) -> np.ndarray:
     """Return one sign (n, 3) of the vectors that a line's verdicts allow, the likeliest first."""
     series = series_of(network, "contrast_table")
     is_allowed = count_contradictions(series, line_verdicts(network), overruled(network))[line] == 0
@@ -87,7 +87,7 @@ def remaining_vectors(network: DislocationNetwork, line: int) -> np.ndarray:
     return np.reshape(list(unsigned), (-1, 3))
 
 
-def fits_no_candidate(network: DislocationNetwork) -> np.ndarray:
+def fits_no_candidate(network: LineSet) -> np.ndarray:
     """Return which lines (n_lines,) have no vector because their contrast contradicts them all."""
     series = series_of(network, "contrast_table")
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
@@ -124,7 +124,7 @@ def group_reflections(reflections: np.ndarray, uvw: np.ndarray) -> tuple[np.ndar
     return shows, (distinct[:, None] == unsigned).all(axis=2)
 
 
-def _prevailing(network: DislocationNetwork, of_points: np.ndarray | None) -> np.ndarray:
+def _prevailing(network: LineSet, of_points: np.ndarray | None) -> np.ndarray:
     """Return the commonest verdict (n_lines, S) among the points of each line that have one."""
     if of_points is None or network.n_lines == 0:
         n_scans = len(series_of(network, "contrast_table").steps)
@@ -139,7 +139,7 @@ def _prevailing(network: DislocationNetwork, of_points: np.ndarray | None) -> np
     return verdicts
 
 
-def _judge_by_detector(network: DislocationNetwork) -> np.ndarray:
+def _judge_by_detector(network: LineSet) -> np.ndarray:
     """Return verdicts (n_lines, S) from the ``visibility`` and ``g_dot_b`` of each recording."""
     series = series_of(network, "contrast_table")
     starts = np.searchsorted(network.line_index, range(network.n_lines))

@@ -28,7 +28,7 @@ from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
 # Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from

@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 COLOURS = {
     Kind.FAULT_FRINGE: OKABE_ITO["purple"],

@@ -42,7 +42,7 @@ from hyperspy_stereo.plotting.overlay import (
 from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], closed=True)
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands

@@ -48,7 +48,7 @@ from hyperspy_stereo.plotting.scene import UNNAMED
 from hyperspy_stereo.plotting.style import CellFigure
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 PANEL_INCH, HEADER_INCH, LEGEND_INCH = 3.7, 0.4, 0.55
 MAX_COLUMNS = 3

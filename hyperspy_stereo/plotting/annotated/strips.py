@@ -15,7 +15,7 @@ from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 HALF_WIDTH_PX = 7
 MAX_CANDIDATES = 3

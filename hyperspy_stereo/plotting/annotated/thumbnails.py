@@ -13,7 +13,7 @@ from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.style import colour_limits, new_figure, plain_style, png_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 PANEL_INCH, FONT_SIZE = 1.8, 8
 MAX_SIDE_PX = 256  # of an image that is drawn; a larger one is sampled

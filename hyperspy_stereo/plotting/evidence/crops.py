@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.lines.series.record import Series, series_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_STRETCH_PX = 96  # extent of the shown part of a line; a longer one would print too thin
 MIN_SHOWN_FRACTION = 0.25  # of a line, even if some recordings contain less

@@ -29,7 +29,7 @@ from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.style import CellFigure
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 N_EXAMPLES = 6  # rows of crops, unless the lines are chosen
 MAX_CROPS = 400

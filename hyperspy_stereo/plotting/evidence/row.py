@@ -24,7 +24,7 @@ from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 FONT_SCALE = 0.75  # of all texts, relative to the font size of the style
 G_ARROW_EM = 2.2

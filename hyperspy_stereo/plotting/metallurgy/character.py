@@ -21,7 +21,7 @@ from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 BIN_DEG = 10
 CLASS_EDGES_DEG = (0, MAX_SCREW_DEG, MIN_EDGE_DEG, 90)

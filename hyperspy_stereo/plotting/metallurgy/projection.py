@@ -25,7 +25,7 @@ from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 THOMPSON_CORNERS = {"A": (0.5, 0, 0.5), "B": (0, 0.5, 0.5), "C": (0.5, 0.5, 0), "D": (0, 0, 0)}
 KEY_RADIUS, KEY_DISTANCE, MARGIN = 0.16, 0.28, 0.07  # in units of the size of the network

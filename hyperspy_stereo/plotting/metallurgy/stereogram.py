@@ -29,7 +29,7 @@ from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MIN_CHORD_PX, MIN_STRAIGHTNESS = (
     6.0,

@@ -20,7 +20,7 @@ from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 FIGURE_INCH = (4.6, 4.6)
 MARKERS = "os^Dv"

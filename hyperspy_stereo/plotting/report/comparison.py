@@ -24,7 +24,7 @@ from hyperspy_stereo.plotting.scene import Camera
 from hyperspy_stereo.plotting.style import colour_limits, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 DEPTH_COLOURS = "viridis"
 IMAGE_DEMO_CAMERA = Camera(azimuth=38, elevation=58)  # by default, its lines hide each other

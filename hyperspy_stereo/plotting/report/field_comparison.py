@@ -26,7 +26,7 @@ from hyperspy_stereo.plotting.scene import Camera
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 CAMERA = Camera(azimuth=14, elevation=68)
 SCENE_SHAPE = 730, 1180  # px

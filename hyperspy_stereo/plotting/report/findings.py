@@ -13,7 +13,7 @@ from hyperspy_stereo.records.summaries import html_table
 from hyperspy_stereo.records.warning_classes import warnings_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # Names of rows in the summary of a network.
 DENSITY = "density of found lines"

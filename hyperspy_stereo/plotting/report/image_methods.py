@@ -25,7 +25,7 @@ from hyperspy_stereo.lines.summary import were_junctions_sought
 from hyperspy_stereo.records.summaries import format_explained
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MODE_NAMES = {
     "BF-STEM": "bright-field STEM",

@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.records.summaries import is_judged
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # For entries of the record with a value for each image: the head of the column, and its format.
 COLUMNS: dict[str, tuple[str, Callable[[Any], str]]] = {

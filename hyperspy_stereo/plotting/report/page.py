@@ -45,6 +45,7 @@ from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.plotting.report.miller import bar_indices_in_html
 from hyperspy_stereo.records.summaries import html_table
+from hyperspy_stereo.runtime.progress import running_clock
 
 MAX_ROWS = 500
 MAX_UNSCROLLED_ROWS = 60
@@ -85,8 +86,15 @@ FOLDED = "<details><summary><h2>{name}</h2></summary>\n{html}\n</details>"
 
 def write_report(result: Any, path: str | Path) -> Path:
     """Write the report of a network or a cloud."""
+    from hyperspy.api import preferences
+
     path, _ = path_to_write(path, (".html",))
     kinds.REPORT.check_target(path)
+    with running_clock("Writing the report", preferences.General.show_progressbar):
+        return write_file(path, _compose_page(result))
+
+
+def _compose_page(result: Any) -> str:
     is_network = hasattr(result, "line_index")
     things = "Dislocations" if is_network else "Particles"
     results, details = _network_sections(result) if is_network else _cloud_sections(result)
@@ -95,14 +103,13 @@ def write_report(result: Any, path: str | Path) -> Path:
     sections += [FOLDED.format(name=name, html=html) for name, html in details.items() if html]
     sources = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
     is_in_space = not is_planar(result) if is_network else len(result.incidence) > 1
-    page = PAGE.format(
+    return PAGE.format(
         title=f"{things} in 3D" if is_in_space else things,
         style=STYLE,
         specimen=escape(describe_specimen(result)),
         sources=escape(f"From {sources}" if sources else "From data that name no file"),
         sections="\n".join(sections),
     )
-    return write_file(path, page)
 
 
 def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:

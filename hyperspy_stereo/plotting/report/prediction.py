@@ -26,7 +26,7 @@ from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 FIGURE_INCH, CHART_INCH = (8.6, 4.3), (4.6, 4.0)
 PREDICTED, FLAT = OKABE_ITO["orange"], OKABE_ITO["sky"]

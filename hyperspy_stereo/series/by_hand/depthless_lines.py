@@ -16,9 +16,9 @@ from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, Po
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 
 def restore_follower(network: DislocationNetwork) -> Follower:

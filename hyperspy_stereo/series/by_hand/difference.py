@@ -8,11 +8,11 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.contrast_match import Match
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.nodes import likeliest_vectors
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 from hyperspy_stereo.series.by_hand.refit import is_by_parallax, simulate_matches
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 SAME_LINE_PX = 4.5  # working pixels, from a line to the rim of its image
 FALSE_LINE_PX = 2.0  # working pixels, half the width with which a false line is drawn

@@ -8,12 +8,12 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.light_field.by_hand.change import Change
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, verdicts_by_hand
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_SHIFT_PX = 3.0  # in a recording; about the width of the image of a line
 MAX_SHIFTED_FRACTION = 1 / 3  # of a line, beyond which the user has judged another position

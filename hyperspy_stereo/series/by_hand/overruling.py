@@ -8,7 +8,6 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
@@ -22,6 +21,7 @@ from hyperspy_stereo.lines.series.verdicts import (
     verdicts_by_hand,
 )
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong
 BY_HAND_LOG_ODDS = 20.0

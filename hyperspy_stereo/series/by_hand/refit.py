@@ -40,7 +40,6 @@ from hyperspy_stereo.engines.refinement.result import match_of_fit
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
@@ -57,6 +56,7 @@ from hyperspy_stereo.lines.series.verdicts import (
 from hyperspy_stereo.runtime.progress import counted
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.solvers import skip_if_solver_fails
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors

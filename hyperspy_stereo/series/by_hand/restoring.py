@@ -8,10 +8,10 @@ import numpy as np
 
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.multiview.polylines import resample
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding, list_set_aside
 from hyperspy_stereo.lines.series.poses import moved_points
 from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 RESTORED_CONFIDENCE = 1.0  # the user has looked at the line
 

@@ -12,7 +12,6 @@ from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.engines.joint_fit.result.open_ends import mark_open_ends
 from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
 from hyperspy_stereo.engines.refinement.curves import unit
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
@@ -23,6 +22,7 @@ from hyperspy_stereo.records.warning_classes import (
     set_warnings,
     warnings_of,
 )
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MIN_COSINE = 0.9999  # between given indices and the vector that they mean
 CONTRADICTION = "A vector that was set by hand is contradicted"  # begins a warning

@@ -32,7 +32,6 @@ from hyperspy_stereo.engines.multiview.reconstruction import warn_of_placement
 from hyperspy_stereo.engines.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.engines.refinement.image_model import ImageModel
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
@@ -40,6 +39,7 @@ from hyperspy_stereo.series.micrographs.record import (
     select_images,
 )
 from hyperspy_stereo.series.reading.conditions import MIN_CONVERGENCE_MRAD
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.solvers import is_solver_failure
 
 STAGES = ("Registering the faces", "Fitting the contrast")

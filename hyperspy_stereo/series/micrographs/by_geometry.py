@@ -28,7 +28,6 @@ from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign
 from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import warn_of_threading_lines
 from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
@@ -38,6 +37,7 @@ from hyperspy_stereo.series.micrographs.record import (
     select_images,
 )
 from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 STAGE = "Checking the lines"
 # Relative standard deviations. The thickness is the less certain, the fewer lines span the foil.
@@ -90,10 +90,10 @@ def finish_geometry(
         survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, features)
         joined, named, junctions = join_lines(survey.geometry, name)
         surveyed = record | {"coverage": survey.geometry.coverage}
-        network = network_of_geometry(
+        lines = network_of_geometry(
             joined, named, posed, images, surveyed, junctions, includes_depthless, survey
         )
-        return network, survey
+        return DislocationNetwork._of(lines), survey
 
     predict = partial(predict_folds, geometry, has_known_poses)
     steps: list[Callable[[], Any]] = [build_network, predict]

@@ -32,7 +32,6 @@ from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_se
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
@@ -48,6 +47,7 @@ from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
 from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MIN_PROBABILITY = 0.75  # of a vector that is given, by default
 ADVISED_TILT_DEG = 15
@@ -94,8 +94,8 @@ def reconstruct_planar(
         # The axes are in their standard setting: they only serve to name and to measure vectors.
         template.crystal_frame = CrystalFrame(crystal.name, crystal.direct, crystal.hexagonal)
         findings = place_findings(survey.findings + survey.curves_aside, posed)
-        network = assemble_on_images(template, segments, candidates, posed, None, findings)
-        network = drop_unseen_lines(network)
+        lines = assemble_on_images(template, segments, candidates, posed, None, findings)
+        network = DislocationNetwork._of(drop_unseen_lines(lines))
         _share_among_placed(network, posed, is_placed)
     note_microscope(network)
     _check_indices(network, replace(notes, g=notes.g * is_placed[:, None]), crystal)

@@ -6,7 +6,6 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.density import visible_fraction_of
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.findings import (
     LOOPS,
     Kind,
@@ -15,6 +14,7 @@ from hyperspy_stereo.lines.series.findings import (
     measure_fraction_aside,
 )
 from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # From the development specimens. Where curves stay unexplained, more are not even detected.
 BALANCED_COVERAGE = 0.955  # at which false and missing length cancel

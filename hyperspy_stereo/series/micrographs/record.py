@@ -13,8 +13,8 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
 from hyperspy_stereo.engines.multiview.recorded import ImageSet
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # The entries with a value for each image. Those of the notes move if two files were exchanged.
 OF_IMAGES = (

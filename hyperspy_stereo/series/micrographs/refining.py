@@ -18,7 +18,6 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_record
@@ -31,6 +30,7 @@ from hyperspy_stereo.series.micrographs import by_contrast
 from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.region import MIN_REGION_PX, roi_contains
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # Entries of the record that the fit ends.
 OF_GEOMETRY = (

@@ -20,7 +20,6 @@ from hyperspy_stereo.engines.multiview.specimen.survey import (
     survey_views,
 )
 from hyperspy_stereo.lines.detection.features import Features
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.findings import (
     Kind,
     Role,
@@ -29,6 +28,7 @@ from hyperspy_stereo.lines.series.findings import (
     measure_set_aside,
 )
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
 HOW_TO_SEE = (

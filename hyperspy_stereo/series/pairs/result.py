@@ -35,7 +35,6 @@ from hyperspy_stereo.engines.joint_fit.merging import merge_lines
 from hyperspy_stereo.engines.joint_fit.placing import Origin, Reflection, common_lateral, registered
 from hyperspy_stereo.engines.joint_fit.registration import smooth_tangents
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     WarningLog,
@@ -45,6 +44,7 @@ from hyperspy_stereo.records.warning_classes import (
 from hyperspy_stereo.runtime.superseded import warn_superseded
 from hyperspy_stereo.series.pairs.contrast import ContrastGauge, compare_sightings
 from hyperspy_stereo.series.pairs.fitted import FittedContrast
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -257,7 +257,8 @@ def _joined_network(reflections: list[Reflection]) -> DislocationNetwork:
         [each.copies(lateral) for each in reflections], keeps_order=True, min_branch=MIN_BRANCH
     )
     names = "points", "line_index", "sigma", "confidence"
-    return reflections[0].network.replaced(**{name: getattr(lines, name) for name in names})
+    joined = reflections[0].network.replaced(**{name: getattr(lines, name) for name in names})
+    return DislocationNetwork._of(joined)
 
 
 def _with_refined_foils(reflections: list[Reflection]) -> list[Reflection]:

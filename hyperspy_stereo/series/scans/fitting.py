@@ -31,8 +31,8 @@ from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, check
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"

@@ -45,7 +45,7 @@ from hyperspy_stereo.series.scans.scan_start import ScanStart, refine_start
 from hyperspy_stereo.solvers import skip_if_solver_fails
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # Relative to the other steps of the search; the first includes the registration.
 STEP_DURATIONS = {"place_foil": 3.5, "choose_topology": 1.4, "seek_lines": 0.6}

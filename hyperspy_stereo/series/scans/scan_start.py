@@ -24,7 +24,7 @@ from hyperspy_stereo.signals.steps.reading import ScanReading
 
 if TYPE_CHECKING:
     from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
 

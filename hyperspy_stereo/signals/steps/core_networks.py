@@ -23,9 +23,9 @@ from hyperspy_stereo.legacy.focal_stack import rules
 from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
 from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-4"
 Network = LineNet | CoreNet
@@ -91,9 +91,11 @@ def trace_lines(
         lines_from_cores, cores, geometry, convergence_angle, min_confidence, min_length
     )
     if not isinstance(cores, FocalStackVolume):
-        return *trace(), limits
-    network, _ = trace(partial(rules.reason_to_reject, cores))  # its quality was never calibrated
-    return network, None, limits | {"min_confirmed_fraction": rules.MIN_CONFIRMED_FRACTION}
+        lines, quality = trace()
+        return DislocationNetwork._of(lines), quality, limits
+    lines, _ = trace(partial(rules.reason_to_reject, cores))  # its quality was never calibrated
+    limits["min_confirmed_fraction"] = rules.MIN_CONFIRMED_FRACTION
+    return DislocationNetwork._of(lines), None, limits
 
 
 def remembered(

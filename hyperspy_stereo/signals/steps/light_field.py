@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.engines.light_field.segments.focusing import Segments
     from hyperspy_stereo.engines.light_field.views import Views
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 # The first had no number, 2 no spots, regions or calibration, and 3 nothing of segments.

@@ -18,7 +18,7 @@ from hyperspy_stereo.signals import scan_state
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.view_stack import ViewStack
 
 

@@ -24,7 +24,7 @@ from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, light_field
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
 

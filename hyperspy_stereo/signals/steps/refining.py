@@ -26,7 +26,6 @@ from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_a
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.density import has_fitted_thickness
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.records.doubts import Doubt, doubt_of
@@ -39,6 +38,7 @@ from hyperspy_stereo.records.warning_classes import (
 )
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.band_views import (
     align_with_band,

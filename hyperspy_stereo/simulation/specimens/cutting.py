@@ -12,7 +12,7 @@ from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import clip_to_box, evenly, periodic_parts
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.simulation.checks import check_type, finite, number, require
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen
@@ -23,7 +23,7 @@ MAX_TRIED_CENTRES = 2000
 
 
 def cut_foil(
-    network: DislocationNetwork,
+    network: LineSet,
     foil: FoilOrientation,
     size: tuple[float, float] = (512.0, 512.0),
     thickness: float = 150.0,
@@ -60,6 +60,7 @@ def cut_foil(
 
     Examples
     --------
+    >>> from hyperspy_stereo import DislocationNetwork
     >>> from hyperspy_stereo.crystal.frame import CrystalFrame
     >>> foil = FoilOrientation("Cu", zone_axis=(0, 0, 1), g=(2, 0, 0))
     >>> network = DislocationNetwork([[-900, 0, -900], [900, 0, 900]], [0, 0], units="nm")
@@ -68,7 +69,10 @@ def cut_foil(
     >>> len(cut_foil(network, foil, centre=(0, 0, 0)).dislocations)
     1
     """
-    check_type(network, DislocationNetwork, "network", 'load("network.data")')
+    if not isinstance(network, LineSet):
+        raise TypeError(
+            f'network must be a DislocationNetwork, such as load("network.data"); got {network!r}.'
+        )
     check_type(foil, FoilOrientation, "foil", 'FoilOrientation("Cu", (0, 1, 1), (2, 0, 0))')
     width, height = finite(size, "size", "width and height of the field in nm", (2,))
     extent = np.array([width, height, number(thickness, "thickness")])
@@ -111,9 +115,7 @@ def cut_foil(
     )
 
 
-def _frame_and_vectors(
-    network: DislocationNetwork, foil: FoilOrientation
-) -> tuple[np.ndarray, np.ndarray]:
+def _frame_and_vectors(network: LineSet, foil: FoilOrientation) -> tuple[np.ndarray, np.ndarray]:
     """Return the matrix that takes points (rows) to nm in the foil, and their vectors there."""
     frame = network.crystal_frame
     if frame is None or network.burgers is None or np.isnan(network.burgers).all():
@@ -142,9 +144,7 @@ def _densest_point(points: np.ndarray, extent: np.ndarray) -> int:
     return int(tried[counts.argmax()])
 
 
-def _pieces(
-    network: DislocationNetwork, vectors: np.ndarray
-) -> list[tuple[np.ndarray, np.ndarray]]:
+def _pieces(network: LineSet, vectors: np.ndarray) -> list[tuple[np.ndarray, np.ndarray]]:
     """Return the stretches of lines that have one known Burgers vector, each with it."""
     pieces = []
     by_line = network.split_by_line(np.nan_to_num(vectors))

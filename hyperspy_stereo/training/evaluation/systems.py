@@ -133,7 +133,7 @@ def _ours(images, probability, scene, levels, kind, weights) -> Answer:
 def _fitted(images, probability, scene, levels, kind, weights) -> Answer:
     """What `reconstruct` makes of the matches: lines, fitted to both views."""
     from hyperspy_stereo.geometry.views import incidence_pair
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
     incidence = incidence_pair(scene.info["angle"])
     network = DislocationNetwork.from_matches(

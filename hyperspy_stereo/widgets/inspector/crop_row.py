@@ -15,12 +15,12 @@ import numpy as np
 from PIL import Image
 
 from hyperspy_stereo.crystallography.evidence_table.rows import Entry, Row
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict
 from hyperspy_stereo.plotting.evidence.crops import Crop, crop_line, measure_contrast_range
 from hyperspy_stereo.plotting.evidence.row import POINTER_COLOURS, place_pointers
 from hyperspy_stereo.plotting.style import SELECTED
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.view3d import rigid
 
 CROP_PX = 96

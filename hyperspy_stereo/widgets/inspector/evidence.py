@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import image_in_focus, rows_with_dark_lines
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 

@@ -21,7 +21,6 @@ from hyperspy_stereo.engines.light_field.by_hand.change import (
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
 from hyperspy_stereo.engines.multiview.planar.following import Follower
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar, require_depths
 from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -39,6 +38,7 @@ from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines,
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
 from hyperspy_stereo.series.by_hand.restoring import forget_finding, list_restorable
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile

@@ -10,11 +10,11 @@ import ipywidgets as widgets
 import numpy as np
 
 from hyperspy_stereo.crystallography.structure.shapes import path_label
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 ROW, ROW_WITHOUT_G_DOT_B = "{:>4} {:>6} {:>5} {:>3} {}", "{0:>4} {1:>6} {2:>5} {4}"
 HEADER_PX = 18

@@ -6,9 +6,9 @@ import warnings
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.records.provenance import stereo_entry, variable_name
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.widgets.inspector.segment_inspector import SegmentInspector
 from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector

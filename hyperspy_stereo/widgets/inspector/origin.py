@@ -12,9 +12,9 @@ from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.density import has_fitted_thickness
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, WarningLog
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.edit_file import EditFile
 
 if TYPE_CHECKING:

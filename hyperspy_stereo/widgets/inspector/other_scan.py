@@ -10,7 +10,6 @@ import numpy as np
 
 from hyperspy_stereo.engines.light_field.by_hand.change import Change, from_scan
 from hyperspy_stereo.image.fingerprint import image_fingerprint
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.poses import (
@@ -22,6 +21,7 @@ from hyperspy_stereo.lines.series.poses import (
 from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.widgets.inspector.origin import bright_field_of
 

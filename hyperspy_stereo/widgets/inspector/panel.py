@@ -39,7 +39,7 @@ from hyperspy_stereo.widgets.inspector.series_bar import VECTOR_HEIGHT_PX, Serie
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 

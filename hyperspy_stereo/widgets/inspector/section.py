@@ -16,9 +16,9 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import is_in_bounding_box
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, literal
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 BEYOND_ENDS_PX = 8  # for which the section goes straight on: the line may continue there
 CROSSING_PX = 1.5  # from the line, within which another one crosses it

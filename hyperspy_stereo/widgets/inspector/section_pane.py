@@ -12,8 +12,8 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import shared_points
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.style import new_figure, plain_style
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 from hyperspy_stereo.widgets.editor_canvas import DRAG_PX
 from hyperspy_stereo.widgets.inspector.section import draw_section

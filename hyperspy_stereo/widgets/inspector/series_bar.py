@@ -11,7 +11,6 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.crystallography.structure.doubtful import OF_LINE, find_doubtful_lines
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
@@ -23,6 +22,7 @@ from hyperspy_stereo.lines.series.record import (
     series_of,
     series_record,
 )
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.inspector.crop_row import CropRow
 from hyperspy_stereo.widgets.inspector.wording import describe_remaining, describe_vector
 from hyperspy_stereo.widgets.view3d import rigid

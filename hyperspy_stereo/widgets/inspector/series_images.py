@@ -12,7 +12,6 @@ import numpy as np
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.depthless import is_planar
 from hyperspy_stereo.lines.series.kinds import series_entry
@@ -21,6 +20,7 @@ from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, serie
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
 from hyperspy_stereo.series.reading.pixels import check_kind, image_of
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
 
 if TYPE_CHECKING:

@@ -13,7 +13,6 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import point_at
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.depthless import is_planar, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
@@ -34,6 +33,7 @@ from hyperspy_stereo.series.by_hand.refit import (
     stored_fit_of,
 )
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile

@@ -8,7 +8,6 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
 from hyperspy_stereo.engines.light_field.by_hand.change import find_new_lines
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.findings import Role
 from hyperspy_stereo.lines.series.kinds import series_entry
@@ -22,6 +21,7 @@ from hyperspy_stereo.lines.series.verdicts import (
     remaining_vectors,
 )
 from hyperspy_stereo.records.summaries import describe_explained, format_explained
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.edit_file import Edit
 
 MAX_LISTED_VECTORS = 3

@@ -18,7 +18,7 @@ from hyperspy_stereo.engines.multiview.result.assembly import (
 )
 from hyperspy_stereo.engines.refinement.curves import path_tangents
 from hyperspy_stereo.engines.refinement.result import match_of_fit
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.agreement import Agreement
 from hyperspy_stereo.lines.series.prediction import Prediction
 from hyperspy_stereo.lines.series.record import is_in_fields, series_record
@@ -27,14 +27,14 @@ N_SAMPLES = 24  # along each axis of the first scan, by which the shared volume 
 
 
 def assemble_network(
-    template: DislocationNetwork,
+    template: AnyLines,
     state: JointState,
     stored: StoredFit,
     segments: Sequence[Segment],
     images: Sequence[np.ndarray],
     agreement: Agreement | None,
     prediction: Prediction | None = None,
-) -> DislocationNetwork:
+) -> AnyLines:
     """Return the segments with the frame and the record of other lines of the first scan."""
     points = np.vstack([segment.points for segment in segments])
     tangents = np.vstack([path_tangents(segment.points) for segment in segments])
@@ -67,7 +67,7 @@ def assemble_network(
     return network
 
 
-def _shared_fraction(state: JointState, stored: StoredFit, template: DislocationNetwork) -> float:
+def _shared_fraction(state: JointState, stored: StoredFit, template: LineSet) -> float:
     """Return the fraction of the volume under the first scan or image that all of them contain."""
     first = state.scans[0]
     points, views = _points_in_foil(first), first.model.views

@@ -13,7 +13,7 @@ from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
 from hyperspy_stereo.engines.light_field.calibration import predicted
 from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.lines.density import MISSED_INVISIBLE
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
@@ -27,7 +27,7 @@ RECALL_FIT, PRECISION_FIT = (0.5, 0.45), (0.63, 0.38)
 POOR_RECALL = 0.75
 
 
-def estimate_thickness(first: PlacedScan, own_lines: DislocationNetwork, has_texture: bool) -> dict:
+def estimate_thickness(first: PlacedScan, own_lines: LineSet, has_texture: bool) -> dict:
     """Return the record of the mean thickness along the first beam, where lines were sought."""
     views, foil = first.model.views, first.model.foil
     top, bottom = foil.faces(scan_positions(views.shape, views.step)[views.is_fitted])
@@ -43,14 +43,14 @@ def estimate_thickness(first: PlacedScan, own_lines: DislocationNetwork, has_tex
     }
 
 
-def quality_features(network: DislocationNetwork) -> list[float]:
+def quality_features(network: LineSet) -> list[float]:
     """Return the mean probability of the fitted vectors in the shared volume."""
     series = series_of(network, "quality")
     certainty = series.probability.max(axis=1)[series.is_shared]
     return [float(certainty.sum() / max(np.count_nonzero(certainty), 1))]
 
 
-def estimate_quality(network: DislocationNetwork, visible_fraction: float) -> dict:
+def estimate_quality(network: LineSet, visible_fraction: float) -> dict:
     """Return the record of how much of a network is found and right."""
     features = quality_features(network)
     estimates = [predicted(regression, features) for regression in (RECALL_FIT, PRECISION_FIT)]
@@ -63,7 +63,7 @@ def estimate_quality(network: DislocationNetwork, visible_fraction: float) -> di
     }
 
 
-def warn_if_poor(network: DislocationNetwork) -> bool:
+def warn_if_poor(network: LineSet) -> bool:
     """Warn if much of a network is estimated to be missing or wrong; return whether it is."""
     recall = series_record(network)["estimated_recall"]
     if recall < POOR_RECALL:

@@ -10,12 +10,12 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.multiview.result.assembly import judge_on_images
 from hyperspy_stereo.engines.multiview.visibility.appearance import NEIGHBOURHOOD_SIGMA_PX
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.poses import measure_offsets
 from hyperspy_stereo.lines.series.record import NO_VERDICT
 
 
-def judge_new_lines(network: DislocationNetwork) -> None:
+def judge_new_lines(network: LineSet) -> None:
     """Give verdicts to the lines that have none, if the other lines of the network have some."""
     series = network.series
     if series is None or series._verdicts is None or not series.images:

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.poses import scan_poses
 
 
-def mark_open_ends(network: DislocationNetwork) -> None:
+def mark_open_ends(network: LineSet) -> None:
     """Set ``series.is_open`` anew, if the network still knows its foil."""
     series = network.series
     if series is None or scan_poses(network) is None:

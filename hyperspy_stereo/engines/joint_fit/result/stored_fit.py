@@ -33,7 +33,7 @@ from hyperspy_stereo.engines.refinement.image_model import ImageModel, measure_i
 from hyperspy_stereo.engines.refinement.misfit import Measurement
 from hyperspy_stereo.engines.refinement.model import Model
 from hyperspy_stereo.engines.refinement.views import BandViews
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import Series
 
 Stored = TypeVar("Stored", BandViews, Faces, Foil, Pose, Row)
@@ -136,11 +136,11 @@ class StoredFit:
         split_width = self.arrays["split_width"].item()
         return JointState(scans, self.faces, vectors, [], split_width, self._is_relaxed)
 
-    def points_of(self, network: DislocationNetwork) -> np.ndarray:
+    def points_of(self, network: LineSet) -> np.ndarray:
         """Return the points of a network in the frame of the fit, nm."""
         return self.pixel_size * network.points_in_scan - self.origin
 
-    def find_open_ends(self, network: DislocationNetwork) -> np.ndarray:
+    def find_open_ends(self, network: LineSet) -> np.ndarray:
         """Return which points (N,) of a network are ends at which b is not conserved."""
         masks = [views.is_fitted.reshape(views.shape) for views in self.views]
         return find_open_ends(network, self.faces.clearance(self.points_of(network)), masks)
@@ -185,7 +185,7 @@ class StoredFit:
             working_pixel=images[0].step,
         )
 
-    def units_per_nm(self, network: DislocationNetwork) -> float:
+    def units_per_nm(self, network: LineSet) -> float:
         """Return the factor from the lengths of the fit to those of a network."""
         return network.view_geometry.scan_step / self.pixel_size
 

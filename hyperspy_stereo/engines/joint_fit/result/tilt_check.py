@@ -18,7 +18,7 @@ from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
 from hyperspy_stereo.engines.joint_fit.joint.state import JointState
 from hyperspy_stereo.engines.joint_fit.registration import Pose, smooth_tangents
 from hyperspy_stereo.engines.refinement.curves import unit
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.agreement import Agreement
 
 # A traced point is on a line of the network within this distance and angle in the image, unless
@@ -49,7 +49,7 @@ class _Image(NamedTuple):
     from_network: np.ndarray  # (n,)
 
 
-def measure_agreement(state: JointState, own_lines: Sequence[DislocationNetwork]) -> Agreement:
+def measure_agreement(state: JointState, own_lines: Sequence[LineSet]) -> Agreement:
     """Compare the lines that each scan of a fit has found by itself."""
     arms, no_points = with_fine_steps(state.arms), np.zeros((0, 3))
     numbers = np.repeat(np.arange(len(arms)), [len(arm.points) for arm in arms])
@@ -87,7 +87,7 @@ def _depths_of_network(network: _Points, image: _Image) -> np.ndarray:
     return np.append(depths, np.nan)[image.to_network]
 
 
-def _identify(network: _Points, scan: PlacedScan, lines: DislocationNetwork) -> _Image:
+def _identify(network: _Points, scan: PlacedScan, lines: LineSet) -> _Image:
     """Pair the points that a scan has traced with those of the network, in its image."""
     traced = scan.model.views.step * lines.points_in_scan * (1, 1, 0)
     tangents = np.vstack([smooth_tangents(line) for line in lines.split_by_line(traced)])

@@ -10,7 +10,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.record.attached_ends import JOINS, JUNCTIONS, RECORD_RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
@@ -60,7 +60,7 @@ class _Line:
     label: int
 
 
-def changed_network(network: DislocationNetwork, change: Change) -> DislocationNetwork:
+def changed_network(network: AnyLines, change: Change) -> AnyLines:
     """Return a network after a change. The last line takes the index of one that is deleted."""
     lines = _lines_after(network, change)
     nothing = Trace(np.zeros((0, 3)), np.zeros(0), np.zeros(0))
@@ -85,13 +85,13 @@ def changed_network(network: DislocationNetwork, change: Change) -> DislocationN
     return result
 
 
-def find_new_lines(before: DislocationNetwork, after: DislocationNetwork) -> list[int]:
+def find_new_lines(before: LineSet, after: LineSet) -> list[int]:
     """Return the indices of the lines that have other points, and were not merely renumbered."""
     old = {line.tobytes() for line in before.lines}
     return [index for index, line in enumerate(after.lines) if line.tobytes() not in old]
 
 
-def _lines_after(network: DislocationNetwork, change: Change) -> list[_Line]:
+def _lines_after(network: LineSet, change: Change) -> list[_Line]:
     whole = Trace(network.points, network.sigma, network.confidence)
     indices = network.split_by_line(np.arange(len(whole)))
     n_lines = max(network.n_lines, max(change.traces) + 1)
@@ -114,21 +114,21 @@ def _lines_after(network: DislocationNetwork, change: Change) -> list[_Line]:
     return list(lines.values())
 
 
-def from_scan(network: DislocationNetwork, points: np.ndarray) -> np.ndarray:
+def from_scan(network: LineSet, points: np.ndarray) -> np.ndarray:
     """Return points (n, 3) of a network's scan in its own frame."""
     pixels = points[:, :2] / network.view_geometry.scan_step
     xy = apply_affine(invert_affine(network.to_scan), pixels) * network.pixel_size
     return np.column_stack([xy, points[:, 2]])
 
 
-def _tally_after(network: DislocationNetwork, change: Change) -> dict[str, tuple[int, float]]:
+def _tally_after(network: LineSet, change: Change) -> dict[str, tuple[int, float]]:
     """Count a deleted line as taken out; one that has become part of another is not."""
     if any(change.traces.values()):
         return network._rejected
     return tally_rejected(network, ~np.isin(network.line_index, list(change.traces)))
 
 
-def _note_positions(network: DislocationNetwork, change: Change) -> None:
+def _note_positions(network: LineSet, change: Change) -> None:
     """Record joins and junctions, so that a fit neither cuts the one nor opens the other."""
     record, step = network.provenance.get("Stereo", {}), network.view_geometry.scan_step
     for entry, position in ((JOINS, change.joined_at), (JUNCTIONS, change.attached_at)):

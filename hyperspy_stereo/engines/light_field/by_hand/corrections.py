@@ -39,7 +39,7 @@ from hyperspy_stereo.engines.light_field.linking import MEETING_PX, MIN_PIECE_PO
 from hyperspy_stereo.engines.light_field.reconstruction import RIGHT_DEPTH
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.depthless import is_planar
@@ -55,19 +55,19 @@ MIN_PROBABILITY = 0.5  # that there is a core, and that its depth is right: less
 MAX_JOINED_SLOPE = 3.0  # of the step between two ends, beyond their errors
 
 
-def traces_of(network: DislocationNetwork) -> list[Trace]:
+def traces_of(network: LineSet) -> list[Trace]:
     """Return the lines of a network as its scan has them."""
     per_point = network.view_geometry.upright(network.points), network.sigma, network.confidence
     return [Trace(*values) for values in zip(*map(network.split_by_line, per_point), strict=True)]
 
 
-def delete_line(network: DislocationNetwork, at: np.ndarray) -> Change:
+def delete_line(network: LineSet, at: np.ndarray) -> Change:
     """Delete the line at a position."""
     number, _ = point_at(network, at)
     return Change({number: None})
 
 
-def cut_line(network: DislocationNetwork, at: np.ndarray) -> Change:
+def cut_line(network: LineSet, at: np.ndarray) -> Change:
     """Split a line, whose longer part keeps the number; or open a loop.
 
     Where another line ends on it, both parts stay in that junction.
@@ -92,9 +92,7 @@ def cut_line(network: DislocationNetwork, at: np.ndarray) -> Change:
     return Change({number: longer, network.n_lines: shorter}, cut_at=trace.points[point])
 
 
-def join_lines(
-    network: DislocationNetwork, cores: ScanCores, first: np.ndarray, second: np.ndarray
-) -> Change:
+def join_lines(network: LineSet, cores: ScanCores, first: np.ndarray, second: np.ndarray) -> Change:
     """Join the ends at two positions; if only one has an end, put it on the line at the other."""
     traces = traces_of(network)
     end = clicked_end(network, traces, first)
@@ -114,7 +112,7 @@ def join_lines(
     return _attach(network, cores, traces, end, host)
 
 
-def _warn_of_other_vector(network: DislocationNetwork, ends: Sequence[End]) -> None:
+def _warn_of_other_vector(network: LineSet, ends: Sequence[End]) -> None:
     """Warn if two lines that become one had different Burgers vectors."""
     if network.burgers is None:
         return
@@ -126,7 +124,7 @@ def _warn_of_other_vector(network: DislocationNetwork, ends: Sequence[End]) -> N
 
 
 def _join_ends(
-    network: DislocationNetwork, cores: ScanCores, traces: Sequence[Trace], ends: list[End]
+    network: LineSet, cores: ScanCores, traces: Sequence[Trace], ends: list[End]
 ) -> Change:
     """Make one line of two, with the number and the sense of the longer."""
     (number, is_last), (other, other_is_last) = sorted(ends, key=lambda end: -len(traces[end[0]]))
@@ -147,7 +145,7 @@ def _join_ends(
 
 
 def _attach(
-    network: DislocationNetwork,
+    network: LineSet,
     cores: ScanCores,
     traces: Sequence[Trace],
     end: End,
@@ -165,9 +163,7 @@ def _attach(
     return Change(traces_after, is_extension=True, attached_at=target.points[0])
 
 
-def extend_line(
-    network: DislocationNetwork, cores: ScanCores, at: np.ndarray, to: np.ndarray
-) -> Change:
+def extend_line(network: LineSet, cores: ScanCores, at: np.ndarray, to: np.ndarray) -> Change:
     """Continue a line from an end to a position; onto another line there, if that has its depth."""
     traces = traces_of(network)
     if (end := end_near(network, traces, at)) is None:
@@ -190,7 +186,7 @@ def extend_line(
 
 
 def draw_line(
-    network: DislocationNetwork,
+    network: LineSet,
     cores: ScanCores,
     start: np.ndarray,
     end: np.ndarray,
@@ -253,9 +249,7 @@ def dragged_depths(
     return trace.points[:, 2] + move * np.cos(np.pi / 2 * np.minimum(fractions, 1)) ** 2
 
 
-def drag_point(
-    network: DislocationNetwork, cores: ScanCores, at: np.ndarray, to: np.ndarray
-) -> Change:
+def drag_point(network: LineSet, cores: ScanCores, at: np.ndarray, to: np.ndarray) -> Change:
     """Move a point of a line to the depth of another position, and its neighbours with it."""
     if len(to) != 3:
         raise ValueError("A point is dragged in depth: give x, y and z of where it shall be.")
@@ -281,7 +275,7 @@ def _other_points(traces: Sequence[Trace], *own: int) -> np.ndarray:
     return np.vstack([np.zeros((0, 3)), *others])
 
 
-def _check_stretch(network: DislocationNetwork, start: np.ndarray, end: np.ndarray) -> None:
+def _check_stretch(network: LineSet, start: np.ndarray, end: np.ndarray) -> None:
     assert network.scan_shape is not None  # these are lines of a scan
     step, units = network.view_geometry.scan_step, network.units
     size = step * np.array(network.scan_shape[::-1])
@@ -301,9 +295,7 @@ def _check_stretch(network: DislocationNetwork, start: np.ndarray, end: np.ndarr
         )
 
 
-def _warn_if_doubtful(
-    network: DislocationNetwork, number: int, cores: ScanCores, new: Trace
-) -> None:
+def _warn_if_doubtful(network: LineSet, number: int, cores: ScanCores, new: Trace) -> None:
     """Warn if the volume shows no line along a new stretch, or no depth, or one that is known."""
     tolerance = RIGHT_DEPTH * cores.cores.thickness / cores.cores.bin_depth
     section = cores.section(new.points[:, :2])
@@ -327,9 +319,7 @@ def _warn_if_doubtful(
             _warn(network, number, f"That runs along line {label}, whose length then counts twice.")
 
 
-def _warn_if_elsewhere(
-    network: DislocationNetwork, cores: ScanCores, drawn: Trace, earlier: Trace
-) -> None:
+def _warn_if_elsewhere(network: LineSet, cores: ScanCores, drawn: Trace, earlier: Trace) -> None:
     """Warn if a line that is drawn again is not within two sigma of where it was."""
     in_image, nearest = cKDTree(earlier.points[:, :2]).query(drawn.points[:, :2])
     in_depth = np.abs(drawn.points[:, 2] - earlier.points[nearest, 2])
@@ -342,7 +332,7 @@ def _warn_if_elsewhere(
         _warn(network, network.n_lines, fact)
 
 
-def _warn(network: DislocationNetwork, number: int, fact: str) -> None:
+def _warn(network: LineSet, number: int, fact: str) -> None:
     """Warn about the line of an index, which may be that of the next to be added."""
     label = with_new_labels(labels_of(network), network.n_lines + 1)[number]
     pane = "crops" if is_planar(network) else "section"

@@ -11,7 +11,7 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace, connectio
 from hyperspy_stereo.engines.light_field.linking import MEETING_PX
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.attached_ends import attached_ends
 
 DEPTH_WEIGHT = 0.2  # of a difference in depth against one in the image, in choosing a point
@@ -38,9 +38,7 @@ def with_end_at(points: np.ndarray, target: np.ndarray, step: float) -> np.ndarr
     return np.vstack([(points + weights[:, None] * move)[:-1], target])
 
 
-def close_junctions(
-    before: DislocationNetwork, after: DislocationNetwork, cut_from: Sequence[int]
-) -> None:
+def close_junctions(before: LineSet, after: LineSet, cut_from: Sequence[int]) -> None:
     """Close the junctions again, in place, that were closed by hand `before` a fit.
 
     The lines have kept their indices. Those that were added are pieces, `cut_from` earlier ones.

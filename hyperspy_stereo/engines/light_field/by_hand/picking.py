@@ -9,7 +9,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.junctions import DEPTH_WEIGHT
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.nodes import find_nodes
 
@@ -20,7 +20,7 @@ END_PREFERENCE_PX = 2.0  # by which an end may be further from a click than anot
 End = tuple[int, bool]  # the index of a line, and whether its last point is meant
 
 
-def point_at(network: DislocationNetwork, position: np.ndarray) -> tuple[int, int]:
+def point_at(network: LineSet, position: np.ndarray) -> tuple[int, int]:
     """Return the number of the line at a position (2,) or (3,), and that of its nearest point."""
     points = network.view_geometry.upright(network.points)
     if (point := _nearest(network, points, position, RADIUS_PX)) is None:
@@ -29,7 +29,7 @@ def point_at(network: DislocationNetwork, position: np.ndarray) -> tuple[int, in
 
 
 def end_near(
-    network: DislocationNetwork,
+    network: LineSet,
     traces: Sequence[Trace],
     position: np.ndarray,
     taken: End | None = None,
@@ -44,7 +44,7 @@ def end_near(
 
 
 def clicked_end(
-    network: DislocationNetwork,
+    network: LineSet,
     traces: Sequence[Trace],
     position: np.ndarray,
     taken: End | None = None,
@@ -60,7 +60,7 @@ def clicked_end(
 
 
 def point_of_other_line(
-    network: DislocationNetwork,
+    network: LineSet,
     own: int,
     position: np.ndarray,
     radius_px: float,
@@ -77,14 +77,14 @@ def point_of_other_line(
     return None if point is None else _in_its_line(network, point)
 
 
-def passed_junction(network: DislocationNetwork, at: np.ndarray) -> tuple[int, int] | None:
+def passed_junction(network: LineSet, at: np.ndarray) -> tuple[int, int] | None:
     """Return the line and its point on which another line ends at a position, if any does."""
     passed = [point for node in find_nodes(network) for point in node.points[node.senses == 0]]
     nearest = _nearest(network, network.view_geometry.upright(network.points[passed]), at, SNAP_PX)
     return None if nearest is None else _in_its_line(network, passed[nearest])
 
 
-def shared_points(network: DislocationNetwork, number: int) -> np.ndarray:
+def shared_points(network: LineSet, number: int) -> np.ndarray:
     """Return the points of a line, counted along it, at which it meets another line exactly."""
     is_own = network.line_index == number
     points = network.points[is_own]
@@ -101,7 +101,7 @@ def is_in_bounding_box(points: np.ndarray, line: np.ndarray, margin: float) -> n
     return (left <= x) & (x <= right) & (top <= y) & (y <= bottom)
 
 
-def is_in_node(network: DislocationNetwork, end: End) -> bool:
+def is_in_node(network: LineSet, end: End) -> bool:
     """Return whether another line ends at the very position of an end."""
     point = np.flatnonzero(network.line_index == end[0])[-end[1]]
     return any(
@@ -109,7 +109,7 @@ def is_in_node(network: DislocationNetwork, end: End) -> bool:
     )
 
 
-def nothing_near(network: DislocationNetwork, what: str, position: np.ndarray) -> ValueError:
+def nothing_near(network: LineSet, what: str, position: np.ndarray) -> ValueError:
     """Return the error for a position at which there is nothing of some kind."""
     radius = RADIUS_PX * network.view_geometry.scan_step
     return ValueError(
@@ -119,7 +119,7 @@ def nothing_near(network: DislocationNetwork, what: str, position: np.ndarray) -
 
 
 def _nearest(
-    network: DislocationNetwork, points: np.ndarray, position: np.ndarray, radius_px: float
+    network: LineSet, points: np.ndarray, position: np.ndarray, radius_px: float
 ) -> int | None:
     """Return which of some points (n, 3) a position means; those that are NaN it never does."""
     offsets = (points[:, : len(position)] - position) * (1, 1, DEPTH_WEIGHT)[: len(position)]
@@ -129,6 +129,6 @@ def _nearest(
     return int(distances.argmin())
 
 
-def _in_its_line(network: DislocationNetwork, point: int) -> tuple[int, int]:
+def _in_its_line(network: LineSet, point: int) -> tuple[int, int]:
     number = int(network.line_index[point])
     return number, point - int(np.searchsorted(network.line_index, number))

@@ -28,7 +28,7 @@ from hyperspy_stereo.engines.multiview.visibility.judging import (
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading, pool_classes
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.answers import name_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Finding, Role, line_roles
@@ -116,13 +116,13 @@ class Recordings:
 
 
 def assemble_segments(
-    template: DislocationNetwork,
+    template: AnyLines,
     segments: Sequence[Segment],
     candidates: np.ndarray,
     recordings: Recordings,
     visibility: np.ndarray,
     findings: Sequence[Finding] = (),
-) -> DislocationNetwork:
+) -> AnyLines:
     """Return one or more segments with the frame, the unit and the record of a `template`.
 
     Their probabilities are those of the `candidates` (K, 3). The `visibility` (N, S) is that of
@@ -183,7 +183,7 @@ def assemble_segments(
 
 
 def _find_roles(
-    network: DislocationNetwork,
+    network: LineSet,
     segments: Sequence[Segment],
     findings: Sequence[Finding],
     pixel_size: float,
@@ -208,7 +208,7 @@ def stack_offsets(segments: Sequence[Segment]) -> np.ndarray:
 
 
 def judge_on_images(
-    network: DislocationNetwork,
+    network: LineSet,
     lines: Sequence[np.ndarray],
     recordings: Recordings,
     visibility: np.ndarray,
@@ -251,7 +251,7 @@ def judge_on_images(
     return judge_lines(appearance, resampled, modes, recordings.reflections, trust.T, is_blank)
 
 
-def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
+def _add_judgement(network: LineSet, judgement: Judgement) -> None:
     """Store the verdicts, and withhold the vectors and the signs that are in doubt."""
     series, line_index = network.series, network.line_index
     assert series is not None and network.burgers is not None
@@ -282,7 +282,7 @@ def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
     network.note(Series=series_record(network) | {"foreign_fraction": foreign.fraction})
 
 
-def _weigh_verdicts(network: DislocationNetwork, judgement: Judgement) -> np.ndarray:
+def _weigh_verdicts(network: LineSet, judgement: Judgement) -> np.ndarray:
     """Return the probabilities (L, K) of the vectors, as far as the extinctions support them."""
     series, frame = network.series, network.crystal_frame
     assert series is not None

@@ -33,7 +33,7 @@ from hyperspy_stereo.engines.multiview.views.detecting import whole_box
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.naming import NamedLines
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.findings import LOOPS, Finding, line_roles
@@ -132,7 +132,7 @@ def network_of_geometry(
     junctions: np.ndarray | None = None,
     includes_depthless: bool = False,
     survey: Survey | None = None,
-) -> DislocationNetwork:
+) -> LineSet:
     """Return the named lines, the longest first, in nm from the first pixel of the first image.
 
     Parameters
@@ -193,9 +193,9 @@ def network_of_geometry(
 
 def make_template(
     posed: PosedImages, images: Sequence[RecordedImage], record: dict[str, Any]
-) -> DislocationNetwork:
+) -> LineSet:
     """Return a network without lines that has the frame of the first image, and a record."""
-    template = DislocationNetwork(
+    template = LineSet(
         np.zeros((0, 3)),
         [],
         units="nm",
@@ -216,7 +216,7 @@ def make_template(
     return template
 
 
-def drop_unseen_lines(network: DislocationNetwork) -> DislocationNetwork:
+def drop_unseen_lines(network: AnyLines) -> AnyLines:
     """Return a network without the lines that lack a depth, and have only residual contrast."""
     assert network.series is not None
     verdicts = line_verdicts(network)
@@ -229,7 +229,7 @@ def drop_unseen_lines(network: DislocationNetwork) -> DislocationNetwork:
     return network if is_kept.all() else selected_part(network, is_kept, "faint in all images")
 
 
-def add_prediction(network: DislocationNetwork, posed: PosedImages, prediction: Prediction) -> None:
+def add_prediction(network: LineSet, posed: PosedImages, prediction: Prediction) -> None:
     """Give a network its check, whose positions count from the first pixel of each given image."""
     assert network.series is not None
     corners = np.array([image.corner for image in posed.images])
@@ -261,13 +261,13 @@ def list_named_segments(
 
 
 def assemble_on_images(
-    template: DislocationNetwork,
+    template: AnyLines,
     segments: Sequence[Segment],
     candidates: np.ndarray,
     posed: PosedImages,
     prediction: Prediction | None,
     findings: Sequence[Finding] = (),
-) -> DislocationNetwork:
+) -> AnyLines:
     """Return the result of `assemble_segments` with its posed images, open ends and check."""
     assert template.image_shape is not None
     points = np.vstack([segment.points for segment in segments])

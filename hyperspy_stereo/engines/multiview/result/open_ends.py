@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.nodes import can_add_up, find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import is_by_geometry
@@ -19,7 +19,7 @@ MAX_EXCESS = 1e-4  # of the indices of vectors that add up
 
 
 def find_open_ends(
-    network: DislocationNetwork, clearance: np.ndarray, masks: Sequence[np.ndarray]
+    network: LineSet, clearance: np.ndarray, masks: Sequence[np.ndarray]
 ) -> np.ndarray:
     """Return which points (N,) are ends at which b is not conserved.
 
@@ -47,7 +47,7 @@ def find_open_ends(
     return is_open
 
 
-def _find_prolonged(network: DislocationNetwork, clearance: np.ndarray) -> np.ndarray:
+def _find_prolonged(network: LineSet, clearance: np.ndarray) -> np.ndarray:
     """Return which points (N,) are ends that reach a face only by a stretch that no scan shows."""
     assert network.series is not None
     visibility = network.series.visibility

@@ -20,7 +20,7 @@ from hyperspy_stereo.engines.multiview.result.line_map import LineMap
 from hyperspy_stereo.engines.multiview.result.open_ends import find_open_ends
 from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
@@ -232,7 +232,7 @@ class PosedImages:
         pixels = moved_points(self.images[0].to_pixels[:2], points)
         return float(nearest_values(np.pad(self.region, 1), pixels + 1).mean())
 
-    def points_of(self, network: DislocationNetwork) -> np.ndarray:
+    def points_of(self, network: LineSet) -> np.ndarray:
         """Return the points of a network in the frame of the foil."""
         to_foil = inverse_pose(self.images[0].pose)
         return moved_points(to_foil, self.pixel_size * network.points_in_scan)
@@ -278,7 +278,7 @@ class PosedImages:
             foils=list(filter(None, foils)),
         )
 
-    def find_open_ends(self, network: DislocationNetwork) -> np.ndarray:
+    def find_open_ends(self, network: LineSet) -> np.ndarray:
         """Return which points (N,) of a network are ends at which b is not conserved."""
         points = self.points_of(network)
         top, bottom = self.faces.depths(points)

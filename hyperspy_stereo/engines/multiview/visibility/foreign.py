@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.engines.multiview.polylines import Polylines
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.verdicts import group_reflections
@@ -37,7 +37,7 @@ class ForeignLines(NamedTuple):
     fraction: float
 
 
-def measure_misfits(network: DislocationNetwork, margins: np.ndarray) -> np.ndarray:
+def measure_misfits(network: LineSet, margins: np.ndarray) -> np.ndarray:
     """Return the log odds (L,) against the best candidate, from the `margins` (L, S) of verdicts.
 
     It is NaN for a line that no reflection shows, or that fewer than two can judge.
@@ -73,7 +73,7 @@ def find_foreign_lines(misfits: np.ndarray, lengths: np.ndarray) -> ForeignLines
     return ForeignLines(is_suspect, np.where(is_suspect, REMAINING_CREDIT, of_others), fraction)
 
 
-def warn_of_foreign_lines(network: DislocationNetwork) -> None:
+def warn_of_foreign_lines(network: LineSet) -> None:
     """Name the crystal and the indices as suspects, if many lines fit no candidate."""
     series, frame = network.series, network.crystal_frame
     fraction = series_entry(network, "foreign_fraction")

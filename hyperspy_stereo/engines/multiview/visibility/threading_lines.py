@@ -12,7 +12,7 @@ import warnings
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.polylines import normalise
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, MIN_VISIBLE_G_DOT_B, SHOWN, Verdict
@@ -24,7 +24,7 @@ MAX_OVERLAPPED_FRACTION = 1 / 3  # of the images of a line that is confirmed as 
 DOUBTED_FRACTION = 0.5  # of the probability of <c>, that an unconfirmed line hands to the others
 
 
-def are_threading(network: DislocationNetwork) -> bool:
+def are_threading(network: LineSet) -> bool:
     """Return whether most of the length of a network runs along a hexagonal c axis."""
     frame = network.crystal_frame
     if frame is None or not frame.hexagonal:
@@ -63,7 +63,7 @@ def pool_classes(
     return pooled - withdrawn + np.outer(withdrawn.sum(axis=1), to_others)
 
 
-def warn_of_threading_lines(network: DislocationNetwork) -> None:
+def warn_of_threading_lines(network: LineSet) -> None:
     """Say why lines have only their class."""
     if series_entry(network, "are_lines_threading"):
         warnings.warn(

@@ -7,7 +7,6 @@ import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.optics import describe_optics, list_changes, name_illumination
@@ -16,6 +15,7 @@ from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
 from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.loading import load
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -33,7 +33,7 @@ from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # By which a typed orientation may differ from the measured one, degrees. The azimuth also has the
 # error of the scan rotation.

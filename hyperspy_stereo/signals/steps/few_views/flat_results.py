@@ -15,7 +15,7 @@ from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 HARDLY_BETTER = "The depths may be hardly better than those of a flat network"
 # Flat lines have a third of their length at its depth; this is the estimate of a traced result.

@@ -16,7 +16,7 @@ from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_ROUNDING = 1e-3  # of a probability; a pixel that differs by more was edited
 # What the lines will keep of the views that were read. A copy of the map beside them tells edits.

@@ -30,7 +30,7 @@ from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import Source
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.time_series import MapSeries
 

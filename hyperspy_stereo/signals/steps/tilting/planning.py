@@ -16,7 +16,7 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.settings.microscope import follow_defocus_sign
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 SIDE_UNKNOWN = (

@@ -1,0 +1,1 @@
+"""What the signals return that is no signal itself."""
