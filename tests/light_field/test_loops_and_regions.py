@@ -5,6 +5,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.engines.light_field import cores as channels
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.light_field.findings import findings_of, warnings_for
@@ -50,7 +51,7 @@ def test_a_small_loop_is_a_closed_line_with_centre_diameter_depth_and_plane():
     network, _ = lines_from_cores(volume_with_loops((20.3, 30.0, 3.0, 4.0)), GEOMETRY, ANGLE)
     (line,) = network.lines
     np.testing.assert_array_equal(line[0], line[-1])
-    (row,) = network.line_table().itertuples()
+    (row,) = DislocationNetwork._of(network).line_table().itertuples()
     assert (row.x, row.y, row.z) == pytest.approx((60.9, 90, 9 / np.tan(0.05)), abs=0.4)
     assert row.diameter == pytest.approx(12, rel=0.02)
     assert np.ptp(line @ NORMAL) < 1e-6

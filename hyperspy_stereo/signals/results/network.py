@@ -416,6 +416,7 @@ class DislocationNetwork(LineSet):
 
         Examples
         --------
+        >>> import numpy as np
         >>> ends = [40, 0, 9], [0, 40, 0], [-30, -30, 0]
         >>> arms = [np.linspace([0, 0, 0], end, 30) for end in ends]
         >>> graph = DislocationNetwork(np.vstack(arms), np.repeat([0, 1, 2], 30)).graph()
