@@ -94,12 +94,12 @@ slow-package-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
 		-p no:nbmake --ignore=tests/browser -m slow tests
 
-# The widgets in a browser, the manual's commands, and the tutorials but for the first, which
+# The widgets in a browser, the manual's commands, and the tutorials but for 07, which
 # make fresh runs.
 notebook-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=5 --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --ignore=tests/browser/test_tutorial.py \
-		--ignore-glob='notebooks/01_*' tests/browser tests/test_documented_commands.py notebooks
+		--ignore-glob='notebooks/07_*' tests/browser tests/test_documented_commands.py notebooks
 
 lab: $(READY)
 	@# With this PATH, a notebook finds the command hyperspy-stereo.

@@ -1,10 +1,10 @@
-"""The first notebook as it comes, run as a whole in a served JupyterLab, and its network turned."""
+"""The tutorial on micrographs as it comes, run as a whole in a served JupyterLab, and its network turned."""
 
 import pytest
 from headless_chromium import difference, first_coloured, saturation, settled, wait_for
 from served_lab import CELL, ROOT, run_all
 
-NOTEBOOK = ROOT / "notebooks" / "01_from_micrographs.ipynb"
+NOTEBOOK = ROOT / "notebooks" / "07_from_micrographs.ipynb"
 # Notices that these versions of JupyterLab and its extensions always write.
 # anywidget complains of a figure that takes more than 2 s, as on a busy machine; that it came and
 # turns is what the first test checks.
@@ -35,7 +35,7 @@ def outputs(page, word: str) -> str:
     )
 
 
-def test_the_first_notebook_runs_and_its_network_turns(page, pictures):
+def test_the_tutorial_runs_and_its_network_turns(page, pictures):
     run_all(page, SECONDS)
     score = outputs(page, "truth.score(")
     assert float(score.split("%")[0]) > 85  # of the length is found at its depth
