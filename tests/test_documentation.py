@@ -1,6 +1,6 @@
 """The manual quotes what was measured, and loads nothing from other hosts.
 
-Each row of results names the source of its figures in a comment in its first cell:
+Each row of results in docs/measured/ names the source of its figures in a comment:
 
     | 40 own <!-- series of @ depth; * scans @ range(depth) --> | 0.90 (0.46 to 1.00) | `command` |
 
@@ -15,6 +15,8 @@ FIELDS  depth, depth+1  the first figure after the word "depth", and the next fi
         range(depth)    the minimum and the maximum over the lines; also min() and max()
         minutes(3)      a figure in seconds, as minutes with one decimal
         (no @)          all figures of the line
+
+The README and the accuracy page repeat cells of those rows, which `REPEATED_CELLS` lists.
 """
 
 import json
@@ -29,15 +31,21 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.fields.measured import MAX_DEPTH_ERROR_NM
 from benchmarks.public_data import DATA_SETS
+from benchmarks.scans.line_scores import DEPTH_TOLERANCE, RADIUS_PX
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 BUILT = DOCS / "_build" / "html"
 README = DOCS.parent / "README.md"
-PAGES_WITH_RESULTS = (DOCS / "accuracy.md", DOCS / "microscope_images.md")
-TABLES_WITHOUT_RESULTS = ("| you record |", "| term |", "| mode |", "| image |")
+SUMMARY = DOCS / "accuracy.md"
+MEASURED = DOCS / "measured"
+PAGES = sorted(page for page in DOCS.rglob("*.md") if not page.is_relative_to(BUILT.parent))
+PAGES_WITH_RESULTS = sorted(MEASURED.glob("*.md"))
+TABLES_WITHOUT_RESULTS = ("| page |", "| term |", "| output |")
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
-STORED_WITHOUT_OUTPUT = "11_measured_images"  # its images may not enter the repository
+# The first is only text, and the images of the second may not enter the repository.
+STORED_WITHOUT_OUTPUT = ("00_start_here", "08_measured_images")
 MAX_NOTEBOOK_BYTES = 3_000_000
 ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.
@@ -46,44 +54,123 @@ IN_STYLE = re.compile(r"(?:@import\s+|url\(\s*)[\"']?((?:https?:)?//[^\"')\s]+)"
 # Digits in names (F1, 2sig, 1-11, 0.5.0) are no figures. NaN keeps its column in a table.
 FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
 
-# The cells of the accuracy page that the README repeats, as (beginning of the row, column).
-# Several beginnings stand for the range over these rows.
-DEPTH = "at depth"
-UNSIGNED = "lines with ±b"
-VECTORS_OF_A_SCAN = "lines with signed b"
-CORRECT = "given vectors that are correct"
-MEASURED = ("three, one for each", "with a fourth", "the same without `holder_axis`", "all six")
-SPECIMENS = ("a lamella with", "a steel with", "an alloy with", "irradiated iron")
-PLACED = "automatically"
-CHAIN = "the chain with its defaults"
-README_ROWS = {
-    "**published figures**, not blind": [
-        lambda: [read_cell(PLACED, "agree")[0], read_cell(PLACED, "defects found")[-1]],
-        (PLACED, "contradict"),
-    ],
-    "**a measured series**, in four variants; six model-labelled lines, not blind": [
-        (MEASURED, "length at its depth"),
-        (MEASURED, "the same for a flat network"),
-    ],
-    "eight micrographs of clean foils, own simulations": [
-        ("16 own fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
-    ],
-    "the same, independent simulations": [
-        ("4 independent fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
-    ],
-    "with ion damage, faults, precipitates or loops, independent simulations": [
-        (SPECIMENS, column) for column in (DEPTH, UNSIGNED, CORRECT)
-    ],
-    "one scan by the chain above, independent simulations": [
-        (CHAIN, DEPTH),
-        (CHAIN, "flat"),
-        ("ordinary", VECTORS_OF_A_SCAN),
-        ("ordinary", CORRECT),
-    ],
-    "sixteen segments of the same scans": [
-        ("two rings of eight", DEPTH),
-        ("two rings of eight", "flat"),
-    ],
+RECALL = "3D recall"
+BASELINE = "constant-depth baseline"
+DEPTH_ERROR = "median depth error, nm"
+UNSIGNED = "lines with correct ±b"
+SIGNED = "lines with correct signed b"
+CORRECT = "assigned b correct"
+
+FRAMES = ("three frames", "four frames", "six frames")
+SPECIMENS = ("lamellae with", "foils with", "irradiated foils", "irradiated lamellae", "nitride")
+SEGMENTS = ("two rings of", "four rings of", "four quadrants")
+ONE_SCAN = "10 independent ordinary scans"
+CHAIN = "the whole scan, by the chain"
+REFINED = "ten ordinary scans"
+EIGHT_IMAGES = "16 own foils"
+UNSEEN = "first measurement"
+TUNED = "after tuning on"
+
+
+@dataclass(frozen=True)
+class Cell:
+    """Figures of the detailed results, by the beginning of their row and by their column.
+
+    Several beginnings stand for the range over all rows that begin so, in the first table that
+    has such a row. `positions` chooses among the figures of the cell.
+    """
+
+    beginning: str | tuple[str, ...]
+    column: str
+    positions: tuple[int, ...] | None = None
+    in_percent: bool = False
+
+
+def percent(beginning: str | tuple[str, ...], column: str, *positions: int) -> Cell:
+    return Cell(beginning, column, positions or None, in_percent=True)
+
+
+def cells_of_a_route(beginning: str, vectors: str) -> list[list[Cell]]:
+    """Return the cells that a row of the accuracy page repeats from one detailed row."""
+    return [
+        [percent(beginning, RECALL, 0)],
+        [Cell(beginning, DEPTH_ERROR)],
+        [percent(beginning, vectors)],
+        [percent(beginning, CORRECT)],
+    ]
+
+
+TOLERANCES = [RADIUS_PX, 100 * DEPTH_TOLERANCE]
+MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
+UNSEEN_FIGURES = [Cell(UNSEEN, "defects found"), Cell(UNSEEN, "agree")]
+# For each line with figures, in order and by some of its words: the sources of each of its cells.
+# A line of prose is one cell. A number is a constant of the benchmarks.
+REPEATED_CELLS = {
+    README: {
+        "Recall is the fraction": [TOLERANCES],
+        "| one scan": [
+            [percent(CHAIN, RECALL)],
+            [Cell(ONE_SCAN, DEPTH_ERROR)],
+            [percent(REFINED, SIGNED)],
+        ],
+        "| four to sixteen segments": [[percent(SEGMENTS, RECALL)]],
+        "clean foils": [
+            [percent(EIGHT_IMAGES, RECALL)],
+            [Cell(EIGHT_IMAGES, DEPTH_ERROR)],
+            [percent(EIGHT_IMAGES, UNSIGNED)],
+        ],
+        "with ion damage": [
+            [percent(SPECIMENS, RECALL)],
+            [Cell(SPECIMENS, DEPTH_ERROR)],
+            [percent(SPECIMENS, UNSIGNED)],
+        ],
+        "at one depth": [[percent(CHAIN, BASELINE)]],
+        "measured tilt series": [MEASURED_SERIES + UNSEEN_FIGURES],
+    },
+    SUMMARY: {
+        "Recall is the fraction": [TOLERANCES],
+        "`one scan": [
+            [percent(ONE_SCAN, RECALL, 0)],
+            [Cell(ONE_SCAN, DEPTH_ERROR)],
+            [percent(REFINED, SIGNED)],
+            [percent(REFINED, CORRECT)],
+        ],
+        "`four to sixteen segments": [[percent(SEGMENTS, RECALL)]],
+        "`three scans": cells_of_a_route("20 own series", SIGNED),
+        "`eight micrographs": cells_of_a_route(EIGHT_IMAGES, UNSIGNED),
+        "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
+        "`six micrographs": cells_of_a_route("20 own areas", SIGNED),
+        "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
+        "aluminium tilt series": [[*MEASURED_SERIES, percent(FRAMES, BASELINE)]],
+        "own cross-validation": [
+            [Cell("six frames in reverse", "why cross-validation is undecided", (1,))]
+        ],
+        "met unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
+        "After tuning": [[Cell(TUNED, "defects found", (0,)), Cell(TUNED, "agree")]],
+        "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
+        "probe corrector": [[percent("among them, the scan without", RECALL)]],
+        "Ion damage": [
+            [percent("irradiated lamellae", RECALL), percent("**Measured:** single", "result", 1)]
+        ],
+        "Most junctions": [
+            [
+                Cell("own, eight images", "junctions found"),
+                Cell("own, eight images", "reported junctions that are false"),
+            ]
+        ],
+        "stacking fault by eye": [[Cell("stacking faults", "result", (0, 1, 2, 3))]],
+        "In nitride films": [[percent("nitride", CORRECT, 0), Cell("nitride", CORRECT, (1,))]],
+        "interval of a density": [[Cell("intervals of the dislocation density", "result")]],
+        "Dark lines": [[percent("60 own foils with dark lines", "result", 0)]],
+        "topological score": [
+            [
+                percent("ten independent scans", "by the score"),
+                percent("ten independent scans", "by the median sigma"),
+            ]
+        ],
+        "HRTEM film": [[percent("16", "changes found", 0), percent("64", "changes found", 0)]],
+        "Sigma omits": [[percent(EIGHT_IMAGES, "within two sigma")]],
+    },
 }
 
 
@@ -147,7 +234,7 @@ def test_links_of_the_readme_lead_to_files():
 
 
 def test_every_picture_is_shown():
-    text = "".join(page.read_text("utf-8") for page in [README, *DOCS.glob("*.md")])
+    text = "".join(page.read_text("utf-8") for page in [README, *PAGES])
     stored = {path.relative_to(DOCS).as_posix() for path in (DOCS / "pictures").rglob("*.*")}
     assert stored == set(re.findall(r"pictures/[\w/]+\.\w+", text))
 
@@ -161,13 +248,14 @@ class Row:
     cells: dict[str, str]  # by the heading of their column
     command: str
     has_dagger: bool
+    table: int = 0  # counted through all pages
 
 
 @cache
 def recorded_outputs() -> dict[str, str]:
     """What each command printed; the first line of a file is the command."""
     outputs = {}
-    for path in (DOCS / "measured").glob("*.txt"):
+    for path in MEASURED.glob("*.txt"):
         command, _, output = path.read_text("utf-8").partition("\n")
         outputs[command.removeprefix("$ python -m benchmarks ")] = output
     return outputs
@@ -182,8 +270,8 @@ def read_rows() -> list[Row]:
     """Return the rows of results; a table may have one command, in the text above it."""
     rows = []
     command_of_table = ""
-    text = "\n".join(page.read_text("utf-8") for page in PAGES_WITH_RESULTS)
-    for block in text.split("\n\n"):
+    text = "\n\n".join(page.read_text("utf-8").strip() for page in PAGES_WITH_RESULTS)
+    for table, block in enumerate(text.split("\n\n")):
         if named := re.search(r"Command: (`[^`]+`( †)?)", block):
             command_of_table = named[1]
         if not block.startswith("|") or block.startswith(TABLES_WITHOUT_RESULTS):
@@ -195,7 +283,7 @@ def read_rows() -> list[Row]:
             cells = dict(zip(columns, split_cells(line), strict=True))
             label, _, sources = cells.pop(columns[0]).removesuffix(" -->").partition(" <!-- ")
             command = cells.pop("command", command_of_table)
-            rows.append(Row(label, sources, cells, command.strip("` †"), "†" in command))
+            rows.append(Row(label, sources, cells, command.strip("` †"), "†" in command, table))
     return rows
 
 
@@ -271,36 +359,51 @@ def check_row(row: Row, output: str) -> None:
         raise AssertionError("\n".join(report))
 
 
-def find_row(beginning: str, column: str) -> Row:
-    """Return the first row of the accuracy page that has this beginning and this column."""
+def find_rows(beginning: str | tuple[str, ...], column: str) -> list[Row]:
+    """Return the rows with this beginning and this column, in the first table that has any."""
     rows = [row for row in read_rows() if row.label.startswith(beginning) and column in row.cells]
-    assert rows, f"The accuracy page has no row {beginning!r} with a column {column!r}"
-    return rows[0]
+    assert rows, f"The detailed results have no row {beginning!r} with a column {column!r}"
+    return [row for row in rows if row.table == rows[0].table]
 
 
-def read_cell(beginning: str | tuple[str, ...], column: str) -> list[str]:
-    if isinstance(beginning, tuple):
-        figures = sorted((read_cell(each, column)[0] for each in beginning), key=float)
-        return [figures[0], figures[-1]]
-    return FIGURE.findall(find_row(beginning, column).cells[column])
+def find_row(beginning: str, column: str) -> Row:
+    return find_rows(beginning, column)[0]
 
 
-def read_readme_section() -> str:
-    return README.read_text("utf-8").split("## How far it is tested")[1].split("##")[0]
+def read_source(source: Cell | float) -> list[str]:
+    """Return the figures of a cell or of a constant, as a page repeats them."""
+    if not isinstance(source, Cell):
+        return [f"{source:g}"]
+    rows = find_rows(source.beginning, source.column)
+    by_row = [FIGURE.findall(row.cells[source.column]) for row in rows]
+    figures = by_row[0]
+    if isinstance(source.beginning, tuple):
+        first_figures = sorted((each[0] for each in by_row), key=float)
+        figures = [first_figures[0], first_figures[-1]]
+    if source.positions:
+        figures = [figures[position] for position in source.positions]
+    if source.in_percent:
+        figures = [f"{100 * float(figure):g}" for figure in figures]
+    return figures
 
 
-def check_readme(section: str) -> None:
-    """Assert that the figures of the README are those of the cells that it repeats."""
-    lines = section.splitlines()
-    table = [split_cells(line) for line in lines if line.startswith("|")][2:]
-    assert [cells[0] for cells in table] == list(README_ROWS)
-    for label, *cells in table:
-        cells_with_figures = filter(FIGURE.search, cells)
-        for cell, source in zip(cells_with_figures, README_ROWS[label], strict=True):
-            figures = source() if callable(source) else read_cell(*source)
-            assert FIGURE.findall(cell) == figures, f"{label!r} repeats {source}"
-    text = " ".join(line for line in lines if not line.startswith("|"))
-    assert FIGURE.findall(text) == [], "Only the table repeats figures"
+def read_summary(page: Path) -> str:
+    """Return the part of a page that repeats results."""
+    text = page.read_text("utf-8")
+    return text.split("## How far it is tested")[1].split("##")[0] if page == README else text
+
+
+def check_summary(page: Path, text: str) -> None:
+    """Assert that all figures of a summary are those of the cells that it repeats."""
+    lines = [line for line in text.splitlines() if FIGURE.search(line)]
+    sources_by_words = REPEATED_CELLS[page]
+    assert len(lines) == len(sources_by_words), "Each line that repeats figures needs its sources"
+    for line, (words, sources_by_cell) in zip(lines, sources_by_words.items(), strict=True):
+        assert words in line
+        cells = split_cells(line) if line.startswith("|") else [line]
+        for cell, sources in zip(filter(FIGURE.search, cells), sources_by_cell, strict=True):
+            figures = [figure for source in sources for figure in read_source(source)]
+            assert FIGURE.findall(cell) == figures, f"{words!r} repeats {sources}"
 
 
 def change_last_digits(text: str):
@@ -331,6 +434,17 @@ def test_each_output_names_the_commit_that_was_measured():
         assert re.match(r"commit [0-9a-f]{8}\n", output), command
 
 
+def test_the_list_of_outputs_has_the_command_and_the_commit_of_each():
+    expected_rows = []
+    for path in sorted(MEASURED.glob("*.txt")):
+        command, commit = path.read_text("utf-8").splitlines()[:2]
+        command = command.removeprefix("$ python -m benchmarks ").replace("|", r"\|")
+        commit = commit.removeprefix("commit ")
+        expected_rows.append(f"| [{path.stem}]({path.name}) | `{command}` | `{commit}` |")
+    lines = (MEASURED / "outputs.md").read_text("utf-8").splitlines()
+    assert [line for line in lines if line.startswith("| [")] == expected_rows
+
+
 def test_any_figure_with_a_wrong_last_digit_is_rejected():
     for row in read_rows():
         for column, cell in row.cells.items():
@@ -339,17 +453,18 @@ def test_any_figure_with_a_wrong_last_digit_is_rejected():
 
 
 def test_exchanged_columns_are_rejected():
-    row = find_row("10 independent", DEPTH)
-    assert_rejected(row, {DEPTH: row.cells["correct"], "correct": row.cells[DEPTH]})
+    row = find_row("10 independent", RECALL)
+    assert_rejected(row, {RECALL: row.cells["precision"], "precision": row.cells[RECALL]})
 
 
 def test_the_figure_of_another_row_is_rejected():
-    other_row = find_row("24 mrad", DEPTH)
-    assert_rejected(find_row("the usual settings", DEPTH), {DEPTH: other_row.cells[DEPTH]})
+    other_row = find_row("among them, 24 mrad", RECALL)
+    row = find_row("among them, the usual settings", RECALL)
+    assert_rejected(row, {RECALL: other_row.cells[RECALL]})
 
 
 def test_figures_without_a_source_are_rejected():
-    assert_rejected(replace(find_row("10 independent", DEPTH), sources=""), {})
+    assert_rejected(replace(find_row("10 independent", RECALL), sources=""), {})
 
 
 def test_a_range_that_omits_an_area_is_rejected():
@@ -360,14 +475,21 @@ def test_a_range_that_omits_an_area_is_rejected():
         check_row(row, output + "area C nm 10.1\n")
 
 
-def test_results_in_the_readme_are_those_of_the_accuracy_page():
-    check_readme(read_readme_section())
+@pytest.mark.parametrize("page", REPEATED_CELLS, ids=lambda page: page.name)
+def test_a_summary_repeats_the_detailed_results(page):
+    check_summary(page, read_summary(page))
 
 
-def test_any_figure_of_the_readme_with_a_wrong_last_digit_is_rejected():
-    for wrong_section in change_last_digits(read_readme_section()):
+@pytest.mark.parametrize("page", REPEATED_CELLS, ids=lambda page: page.name)
+def test_any_figure_of_a_summary_with_a_wrong_last_digit_is_rejected(page):
+    for wrong_text in change_last_digits(read_summary(page)):
         with pytest.raises(AssertionError, match="repeats"):
-            check_readme(wrong_section)
+            check_summary(page, wrong_text)
+
+
+def test_a_figure_of_a_summary_without_a_source_is_rejected():
+    with pytest.raises(AssertionError, match="needs its sources"):
+        check_summary(SUMMARY, read_summary(SUMMARY) + "\nRecall is 99 %.")
 
 
 def needs_outside_data(row: Row) -> bool:
@@ -409,5 +531,5 @@ def test_a_notebook_keeps_pictures_but_no_pages_or_widgets(path):
     assert "widgets" not in notebook["metadata"]
     assert kinds <= {"text/plain", "text/html", "image/png", "image/jpeg"}
     has_pictures = bool(kinds & {"image/png", "image/jpeg"})
-    assert has_pictures == (path.stem != STORED_WITHOUT_OUTPUT)
+    assert has_pictures == (path.stem not in STORED_WITHOUT_OUTPUT)
     assert not re.search("<iframe|<script|base64", html)
