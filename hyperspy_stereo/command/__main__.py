@@ -30,7 +30,8 @@ from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 DEMO_HELP = """\
 With --field it saves eight simulated micrographs with their diffraction patterns, and does what
-"series" does: that gives a network with Burgers vectors, their evidence, a check and a report.
+"series" does: that gives a network with Burgers vectors, their g·b table, a cross-validation and a
+report.
 With --images it takes six images of a small area instead, and also fits their contrast.
 Without options it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures.
@@ -38,11 +39,11 @@ With --series it simulates three scans of one area, saves them, and does what "s
 SERIES_HELP = """\
 It needs --crystal. --g, --zone-axis and --kikuchi are optional, and are given once for each scan.
 --convergence-angle, --pixel, --shape, --rotation and --vacuum are given once for all, or once for
-each. For images, give their folder: the first call writes notes.csv there, with all that the files
-state, and the next call reconstructs them. The table has a row for each image, with the columns
-file, the holder's alpha and beta in degrees, and either pattern, or g and g azimuth. Without FILE,
-all files of --notes are taken, relative to it. Images need --convergence-angle only for the fit of
-their contrast."""
+each. For images, give their folder: the first call writes the acquisition table notes.csv there,
+with all that the files state, and the next call reconstructs them. The table has a row for each
+image, with the columns file, the holder's alpha and beta in degrees, and either pattern, or g and g
+azimuth. Without FILE, all files of --notes are taken, relative to it. Images need
+--convergence-angle only for the fit of their contrast."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -182,7 +183,7 @@ def _parser() -> argparse.ArgumentParser:
     scan = commands.add_parser("scan", help="reconstruct one 4D-STEM scan")
     series = commands.add_parser(
         "series",
-        help="join the scans or images of one area under several reflections",
+        help="combine the scans or images of one area under several reflections",
         epilog=SERIES_HELP,
     )
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
@@ -219,8 +220,10 @@ def _parser() -> argparse.ArgumentParser:
     series.add_argument(
         "--min-probability",
         type=float,
-        help="from which a line gets its Burgers vector, from 0 to 1 (0.75; tilted images 0.58, "
-        "or 0.5 if refined)",
+        help=(
+            "lowest probability for a line to get its Burgers vector, from 0 to 1 (0.75; tilted "
+            "images 0.58, or 0.5 if refined)"
+        ),
     )
     series.add_argument(
         "--refine",
@@ -231,7 +234,7 @@ def _parser() -> argparse.ArgumentParser:
         "--lines-without-depth",
         action="store_true",
         default=None,
-        help="also give the lines of tilted images that have got no depth",
+        help="also give the lines of tilted images that have no depth",
     )
     for name, description in NOTES_OPTIONS.items():
         series.add_argument(f"--{name.replace('_', '-')}", help=description)

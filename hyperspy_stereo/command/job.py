@@ -84,7 +84,9 @@ class Job:
     shape: tuple[int, int] | None = _option(
         _shape, "columns,rows of the scan, if the file lacks it"
     )
-    clean: bool | None = _option(_yes_or_no, '"no" to leave the faults of a scan uncorrected')
+    clean: bool | None = _option(
+        _yes_or_no, '"no" to leave detector defects and scan errors uncorrected'
+    )
     rotation: float | None = _option(read_number, "scan rotation in degrees, if it is calibrated")
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
     kikuchi: float | None = _option(read_number, "azimuth of the Kikuchi band, in degrees")
@@ -93,8 +95,12 @@ class Job:
         read_indices, "hint: a zone axis nearby, such as 0,1,1"
     )
     g: tuple[int, ...] | None = _option(read_indices, "hint: the band's reflection, such as 2,0,0")
-    azimuth: float | None = _option(read_number, "of g in the scan in degrees; by default measured")
-    beam_energy: float | None = _option(_energy, "in keV, such as 200, if the file lacks it")
+    azimuth: float | None = _option(
+        read_number, "direction of g in the scan, in degrees; by default measured"
+    )
+    beam_energy: float | None = _option(
+        _energy, "beam energy in keV, such as 200, if the file lacks it"
+    )
     pixel: float | None = _option(
         read_number, "pixel size or scan step in nm, if the file lacks it"
     )

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
 
 NOTES_OPTIONS = {
-    "notes": "table with a row for each image, as a .csv or .xlsx file",
+    "notes": "acquisition table with a row for each image, as a .csv or .xlsx file",
     "holder_axis": "direction of the holder's rod in the images, in degrees clockwise from the "
     "right; or of the axes of alpha and beta, such as 30,-60. It settles the mirror image",
     "pattern_rotation": "degrees clockwise from a direction in the patterns to that in the images. "

@@ -37,8 +37,8 @@ def series_jobs(
     if len(files) < 2 or "crystal" not in texts:
         raise ValueError(
             "A series needs two or more scans and their crystal, such as: series a.mib b.mib c.mib "
-            "--crystal Ni. For images, give their folder or their table: series --notes notes.csv "
-            "--crystal Ni."
+            "--crystal Ni. For images, give their folder or their acquisition table: series "
+            "--notes notes.csv --crystal Ni."
         )
     settings = [{**texts, "scan": file} for file in files]
     for name, values in per_scan.items():

@@ -36,7 +36,7 @@ def example_atoms(
         Electrons per square Angstrom in each frame; 10000 for dark field, else 64 (a
         signal-to-noise ratio of 2).
     frames : int, default 1
-        More than one make a time series.
+        More than one frame makes a time series.
     seed : int, default 0
         Of the noise.
     losses : int, default 0
@@ -69,7 +69,7 @@ def example_atoms(
         raise ValueError(f"dose and frames must be above zero; got {dose!r} and {frames!r}.")
     if losses and not (mode == "HRTEM" and frames > 1 and 0 < losses <= MAX_LOSSES):
         raise ValueError(
-            f'losses is {losses!r}; 1 to {MAX_LOSSES} are possible, in a series of "HRTEM".'
+            f'losses is {losses!r}; 1 to {MAX_LOSSES} are possible, in a time series of "HRTEM".'
         )
     instrument: dict[str, float | str] = {"beam_energy": 300.0}
     if mode == "HAADF":

@@ -28,7 +28,8 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
     ----------
     kind : {"field", "demo_scan", "pair", "images", "scan", "series", "particles", "atoms"}
         - "field": the subfolder ``nickel_field`` with eight bright-field STEM images of 1.15 µm,
-          their patterns and ``notes.csv``; `holder_axis` is 123, and `pattern_rotation` is 25.
+          their patterns and the acquisition table ``notes.csv``; `holder_axis` is 123, and
+          `pattern_rotation` is 25.
         - "demo_scan": ``nickel.hspy``, a 4D-STEM scan under 60 mrad, focused above the foil.
         - "pair": ``left.hspy`` and ``right.hspy``, two images that are tilted 8 degrees apart.
         - "images": ``nickel_1.dm4`` to ``nickel_6.dm4`` and ``notes.csv``, of a small area.

@@ -69,10 +69,10 @@ def simulate_image_trial(
     seed: int = 0,
     show_progressbar: bool | None = None,
 ) -> tuple[list[Signal2D], dict[str, Any], TrueFoil]:
-    """Simulate the images of a deformed foil, to try a series before you record it.
+    """Simulate the images of a deformed foil, to try a tilt series before you record it.
 
     Each reflection is imaged at two tilts along its Kikuchi band, a little beyond its Bragg
-    condition. The foil has a random network, and the faces of a usual preparation.
+    condition. The foil has a random network, and the surfaces of a usual preparation.
 
     Parameters
     ----------
@@ -107,10 +107,11 @@ def simulate_image_trial(
     images : list of Signal2D
         All reflections at their first tilt, and then at their second.
     notes : dict
-        What an operator writes down, as the keyword arguments of ``reconstruct_series``.
+        The acquisition parameters, as the keyword arguments of ``reconstruct_series``.
     truth : TrueFoil
-        Its ``score(network)`` says how much of all length in the first image is found at the right
-        depth. That includes lines which the tilts move out of the other images.
+        Its ``score(network)`` gives the 3D recall: the fraction of all line length in the first
+        image that is found at the correct depth. That length includes lines which the tilts move
+        out of the other images.
 
     Examples
     --------

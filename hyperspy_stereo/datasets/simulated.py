@@ -264,10 +264,11 @@ def simulate_4dstem(
         By default a random one of 128 x 128 nm with about five lines and loops.
     microscope : Microscope, optional
         Its dose is that of the whole disc. By default 200 kV, a cone of 60 mrad, 60,000 electrons
-        for each pattern, and the largest pixels with which the scan fits into the specimen's field.
+        for each pattern, and the largest pixels with which the scan fits into the specimen's field
+        of view.
     scan_shape : (int, int), optional
-        Rows and columns of the scan. By default the whole field in steps of the microscope's pixel
-        size; without a microscope, at most 64 in either direction.
+        Rows and columns of the scan. By default the whole field of view in steps of the
+        microscope's pixel size; without a microscope, at most 64 in either direction.
     detector_shape : (int, int), default (48, 48)
         Rows and columns of the patterns. More cost time and memory in proportion.
     seed : int, default 0

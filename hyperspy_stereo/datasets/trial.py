@@ -46,8 +46,8 @@ def simulate_trial(
 ) -> tuple[Diffraction4DStereo, TrueFoil]:
     """Simulate a scan of a deformed foil, to try your settings before you book the microscope.
 
-    The foil has a random network, and is somewhat bent, rough and dirty. Results differ from foil
-    to foil, so compare settings on the same few seeds.
+    The foil has a random network, and is somewhat bent, rough and contaminated. Results differ from
+    foil to foil, so compare settings on the same few seeds.
 
     Parameters
     ----------
@@ -81,7 +81,8 @@ def simulate_trial(
     scan : Diffraction4DStereo
         Counts, with the step, the beam energy and the convergence angle.
     truth : TrueFoil
-        Its ``score(lines)`` says how much of the visible length is found at the right depth.
+        Its ``score(lines)`` gives the 3D recall: the fraction of the visible line length that is
+        found at the correct depth.
 
     Examples
     --------

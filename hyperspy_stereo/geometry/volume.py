@@ -51,7 +51,7 @@ class Volume:
         if len(kept) < 2:
             raise ValueError(
                 f"The tomogram covers z = {depths.min():.3g} to {depths.max():.3g}, and the result "
-                f"{low:.3g} to {high:.3g}: make both from the same registered series."
+                f"{low:.3g} to {high:.3g}: make both from the same registered tilt series."
             )
         origin = np.append(self.origin[:2], depths[kept[0]])
         return Volume(self.values[kept[0] : kept[-1] + 1], origin, self.step)
@@ -71,7 +71,7 @@ def _conversion(given: object, wanted: str) -> float:
     name = length_name(given)
     if (name is None) != (wanted not in METRES):
         raise ValueError(
-            f"The tomogram is in {given} and the result in {wanted}: calibrate the series before "
-            "both are made from it."
+            f"The tomogram is in {given} and the result in {wanted}: calibrate the tilt series "
+            "before both are made from it."
         )
     return METRES[name] / METRES[wanted] if name else 1.0

@@ -47,12 +47,12 @@ class Match:
         The perfect Burgers vectors [uvw] that the reflection shows, with both signs.
     probability : (N, K) ndarray or None
         For each point, the probability of each of them; they add up to less than 1 if the line
-        itself is doubtful. Older files lack it.
+        itself may be false. Older files lack it.
     next_g : (N, 3) ndarray or None
         For each point, the reflection (hkl) that tells its likeliest vectors apart; 0 for none.
     refuted : (N,) bool ndarray or None
-        For each point, whether its line is false or at a wrong depth by the scan: it lacks the
-        contrast of its g·b, or something else shows there. Older files lack it.
+        For each point, whether the scan shows its line to be false or at a wrong depth: the line
+        lacks the contrast of its g·b, or something else shows there. Older files lack it.
     g_dot_b_probability : (N,) ndarray or None
         For each point, the probability of its likeliest g·b, also where that is too low for
         `g_dot_b`; NaN for a line without contrast, or a refuted one. Older files lack it.

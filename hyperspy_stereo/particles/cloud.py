@@ -73,9 +73,9 @@ class ParticleCloud(Calibrated, WithProvenance):
     geometry : {"tiltless", "tilt"}
         How the views were made.
     incidence : array-like of shape (V, 2), optional
-        Of the views, mrad.
+        Incidences of the views, mrad.
     image_shape : (H, W), optional
-        Of the views, px. Without it the extent of the points is the field of view.
+        Shape of the views, px. Without it the extent of the points is the field of view.
     window : (int, int, int, int), optional
         First and last column, and first and last row, of the part of the views that is all
         specimen. By default the whole views.
@@ -432,9 +432,9 @@ class ParticleCloud(Calibrated, WithProvenance):
         ----------
         bin_width, r_max : float, optional
             In :attr:`units`. By default a sixteenth of a diameter, and eight diameters or half of
-            the field, whichever is less.
+            the field of view, whichever is less.
         correction : {"slab", "none"}
-            "slab": shells count as far as they lie within the field and the slab.
+            "slab": shells count as far as they lie within the field of view and the slab.
 
         Raises
         ------

@@ -166,8 +166,9 @@ def plot_truth(
 ) -> Figure:
     """Show the ground truth of simulated views, one column for each.
 
-    The image is on top. Below it the lines are coloured by depth, boundaries and faults blue, dirt
-    purple. Black dots mark ambiguous truth, where lines of different depth overlap.
+    The image is on top. Below it the lines are coloured by depth, boundaries and stacking faults
+    blue, and contamination purple. Black dots mark ambiguous truth, where lines of different depth
+    overlap.
 
     Parameters
     ----------

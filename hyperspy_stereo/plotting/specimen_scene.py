@@ -96,7 +96,7 @@ def _lines(specimen: Specimen, radius: float, thickness: float) -> Lines:
     kind = np.array([names.index(k) for k in kinds], dtype=float)
     g_b = np.array([specimen.beam.g @ d.burgers for d in specimen.dislocations])
     most = float(np.abs(g_b).max(initial=1.0))
-    label = "depth from the entrance face (nm)"
+    label = "depth from the entrance surface (nm)"
     scalars = {
         "depth": Scalar(points[:, 2], label, "viridis", (0, thickness)),
         "g·b": Scalar(g_b[line], "g·b", "coolwarm", (-most, most)),

@@ -80,18 +80,18 @@ def reconstruct_series(
 ) -> DislocationNetwork:
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
-    The recordings are tilted images of any mode with their diffraction patterns or the operator's
-    notes, or 4D scans under a wide probe. Images without tilts need nothing but their g: their
-    lines get verdicts and vectors, but no depths.
+    The recordings are tilted two-beam or weak-beam images with their diffraction patterns or an
+    acquisition table, or 4D scans under a wide probe. Images without tilts need nothing but their
+    g: their lines get a visibility under each reflection and Burgers vectors, but no depths.
 
-    Images give the lines by their parallax, and the Burgers vectors by the reflections that show
-    each line. In a small area of bright-field STEM, and always for scans, one network in one foil
-    is then fitted to the contrast, with Burgers vectors that are conserved at its junctions.
+    Images give the lines by their parallax, and the Burgers vectors by the invisibility criterion,
+    g·b = 0. In a small area of bright-field STEM, and always for scans, one network in one foil is
+    then fitted to the contrast, with Burgers vectors that are conserved at its junctions.
 
     Scans are calibrated together, and their calibrations stay in their metadata, as after
     ``reconstruct()``; a series that fails or is interrupted leaves its scans as they were, and the
     next call does not repeat the steps that were finished. Scans whose disc is too
-    narrow, or cannot be indexed, are summed to images if the notes are given.
+    narrow, or cannot be indexed, are summed to images if their acquisition parameters are given.
 
     Parameters
     ----------
@@ -111,10 +111,10 @@ def reconstruct_series(
         Whether the specimen lies mostly beyond (+1) or before (-1) the focus in all scans. Images
         do not need it.
     notes : path or DataFrame, optional
-        A table with a row for each image, as ``.csv`` or ``.xlsx``. Its columns are file, pattern,
-        g, g azimuth, alpha, beta, pixel size, energy, mode, detector and a few more. Loaded images
-        find their rows by the names of their files, or else by their order. An argument with an
-        entry for each image replaces its column.
+        The acquisition table, with a row for each image, as ``.csv`` or ``.xlsx``. Its columns are
+        file, pattern, g, g azimuth, alpha, beta, pixel size, energy, mode, detector and a few more.
+        Loaded images find their rows by the names of their files, or else by their order. An
+        argument with an entry for each image replaces its column.
     patterns : sequence of Signal2D, ndarray, path or None; or IndexedPatterns, optional
         The diffraction pattern of each image, in place of `g` and `g_azimuth`, or the result of
         ``index_patterns``.
@@ -122,10 +122,10 @@ def reconstruct_series(
         The excited reflection and the nearest zone axis of each recording, as numbers or as texts
         such as "1-11". Without tilts, all g must be of one indexing, and not only of the right
         families. With tilts, the signs and the order of the indices do not matter.
-        Those of the first choose the indices of the result, unless all other images agree against
-        them; a result warns of every g that it changes. For images, one set of indices may
-        stand for all, and an image whose g is None serves only the geometry. For a scan they are
-        the hints of ``calibrate_crystal``, or None. Images do not need the zone axis.
+        The first recording sets the indexing of the result, unless all other images agree on
+        another indexing; a warning names every g that is changed. For images, one set of indices
+        may stand for all, and an image whose g is None serves only the geometry. For a scan they
+        are the hints of ``calibrate_crystal``, or None. Images do not need the zone axis.
     g_azimuth : float or sequence of float, optional
         For each image, the direction of the excited g in degrees clockwise from the right. The
         signs of all Burgers vectors rest on it.
@@ -151,29 +151,31 @@ def reconstruct_series(
     refine : bool, optional
         Whether the contrast of images is fitted, which needs bright-field STEM under at least two
         reflections. By default it is fitted where that takes a few minutes: up to about 0.5 µm on
-        a side. ``DislocationNetwork.refine_region`` fits a part of a larger field afterwards.
+        a side. ``DislocationNetwork.refine_region`` fits a part of a larger field of view
+        afterwards.
     collection_angle : float, optional
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI or PolygonROI, optional
         The grain or the part of the first image that is reconstructed.
     points : dict or path, optional
-        Three or more corresponding points, for images that are not placed by themselves. A key is
-        the index of an image or the name of its file. Its value is two lists of (x, y) in pixels:
-        in the first image, and in that image. A path names the file of ``mark_points``; by default
-        it is ``points.json`` in the folder of the images or of their notes.
+        Three or more corresponding points, for images that cannot be registered automatically. A
+        key is the index of an image or the name of its file. Its value is two lists of (x, y) in
+        pixels: in the first image, and in that image. A path names the file of ``mark_points``; by
+        default it is ``points.json`` in the folder of the images or of their acquisition table.
     lines_without_depth : bool
-        Whether tilted images also give the lines that have got no depth, such as those that only
+        Whether tilted images also give the lines that have no depth, such as those that only
         one image shows. Tables mark them, and the contrast is not fitted.
     keep_look_alikes : bool
         Whether lines stay in the network although they look like curtains, fringes, particles or
-        seams of the camera. By default these are set aside.
+        seams of the camera. By default these artefacts are excluded.
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
-        starts from it, the fit of the contrast sets its faces to it, and the density uses it.
+        starts from it, the fit of the contrast sets the surfaces of the foil by it, and the density
+        uses it.
     min_probability : float, optional
-        Probability from which a line is given its Burgers vector, from 0 to 1. The default is 0.75
-        for scans and for images without tilts, 0.5 for images whose contrast is fitted, and 0.58
-        for other images, whose signs need at least 0.75.
+        Lowest probability for which a line is given its Burgers vector, from 0 to 1. The default is
+        0.75 for scans and for images without tilts, 0.5 for images whose contrast is fitted, and
+        0.58 for other images, whose signs need at least 0.75.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -189,14 +191,15 @@ def reconstruct_series(
     Raises
     ------
     ValueError
-        If a scan is of another area or grain, the notes do not fit, too few recordings can be
-        used, or `refine` is True for images whose contrast has no model.
+        If a scan is of another area or grain, the acquisition parameters do not fit, too few
+        recordings can be used, or `refine` is True for images whose contrast has no model.
 
     Warns
     -----
     UserWarning
         If a recording is left out, a mode is guessed, the registration is uncertain, or the check
-        by tilting or by prediction fails. Those of the single recordings begin with their names.
+        by tilting or the cross-validation fails. A warning about a single recording begins with its
+        name.
 
     Examples
     --------

@@ -43,9 +43,9 @@ MAX_UNEVEN_SUPPORT = 0.15
 
 
 class AtomicImage(SafeSaving, Signal2D):
-    """One high-resolution image, or a series of them over time (navigation axis).
+    """One high-resolution image, or a time series of them (navigation axis).
 
-    Frames of a series must show the particle at one position: align them first, for example by
+    Frames of a time series must show the particle at one position: align them first, for example by
     HyperSpy's ``align2D()``.
 
     Examples
@@ -78,7 +78,7 @@ class AtomicImage(SafeSaving, Signal2D):
             What the image is; by default inferred from its contrast, or from
             ``metadata.Acquisition_instrument.TEM.acquisition_mode``.
         add : int, optional
-            Frames of a series that are summed before they are read. By default as few as it
+            Frames of a time series that are summed before they are read. By default as few as it
             takes to see the columns; ``metadata.Stereo.Columns.frames_added`` records it. Noisy
             frames in phase contrast are all kept, as a film whose columns are found in its mean.
         show_progressbar : bool, optional
@@ -183,7 +183,7 @@ class AtomicImage(SafeSaving, Signal2D):
             )
         if self.axes_manager.navigation_dimension > 1:
             raise ValueError(
-                "a series of images has one navigation axis, time; this signal has "
+                "a time series of images has one navigation axis; this signal has "
                 f"{self.axes_manager.navigation_dimension}: take one by inav[...]."
             )
         return pixel
@@ -248,8 +248,8 @@ class AtomicImage(SafeSaving, Signal2D):
         if is_still:
             return mean
         warn_user(
-            "The lattice drifts, rotates or changes its contrast during this series, so its frames "
-            f"are read in sums of {add}, each by itself. For a count in every frame, call "
+            "The lattice drifts, rotates or changes its contrast during this time series, so its "
+            f"frames are read in sums of {add}, each by itself. For a count in every frame, call "
             "align2D() first, or take a still part with inav[...].",
             ImageQualityWarning,
         )

@@ -345,8 +345,8 @@ class ColumnMap(SafeSaving, Signal2D):
 
         Notes
         -----
-        A single image of few electrons does not hold every count: at a signal-to-noise ratio of 1
-        a column that stands alone is read exactly in a third of the cases.
+        A single image of few electrons does not determine every count: at a signal-to-noise ratio
+        of 1 a column that stands alone is read exactly in a third of the cases.
 
         Examples
         --------
@@ -451,7 +451,7 @@ class ColumnMap(SafeSaving, Signal2D):
         return table.pivot_table(index="time", columns="column", values="atoms")
 
     def vacancies(self, false_alarms: float = 0.01, frame: int = 0) -> pd.DataFrame:
-        """Columns that lack atoms which all around them have.
+        """Return the columns that have fewer atoms than all the columns around them.
 
         Parameters
         ----------
@@ -476,8 +476,8 @@ class ColumnMap(SafeSaving, Signal2D):
     def interstitials(self, false_alarms: float = 0.01, frame: int = 0) -> pd.DataFrame:
         """Dark field: significant peaks that remain between the columns when these are subtracted.
 
-        What repeats from cell to cell is not listed. A weak column off the lattice is, although
-        it also stands in :attr:`columns`. An atom on the surface looks like one inside.
+        Peaks that repeat from cell to cell are not listed. A weak column off the lattice is listed,
+        although it is also in :attr:`columns`. An atom on the surface looks like one inside.
 
         Parameters
         ----------
@@ -661,7 +661,7 @@ class ColumnMap(SafeSaving, Signal2D):
         Parameters
         ----------
         frame : int
-            Which frame of a series.
+            Which frame of a time series.
         ax : matplotlib.axes.Axes, optional
             Where to draw; a new figure by default.
         **kwargs
@@ -756,7 +756,7 @@ class ColumnMap(SafeSaving, Signal2D):
         return ax
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.5) -> Path:
-        """Save a series with its columns as an animated ``.gif`` of `seconds` per frame."""
+        """Save a time series with its columns as an animated ``.gif`` of `seconds` per frame."""
         from hyperspy_stereo.plotting.film import film
 
         frames = range(max(self.axes_manager.navigation_size, 1))

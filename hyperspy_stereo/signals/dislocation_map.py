@@ -187,16 +187,16 @@ class DislocationMap(ViewStack):
         already, and are traced as by ``reconstruct()`` of a scan. They are matched only if the map
         was edited, or `disparity_range` or `refine` is given.
 
-        The lines of a pair that was tilted by 13° or more are traced in space between the faces of
-        their foil, as by ``reconstruct_series``. All arguments apply to them too.
+        The lines of a pair that was tilted by 13° or more are traced in space between the surfaces
+        of their foil, as by ``reconstruct_series``. All arguments apply to them too.
 
         Parameters
         ----------
         disparity_range : (float, float), optional
             Smallest and largest disparity in px to look for. By default estimated from the maps.
         min_confidence : float, default 0.5
-            Points that are right (within 3 px of disparity) with a smaller probability are left
-            out and listed in the network's `rejected`.
+            Lowest probability that a point is matched correctly, to within 3 px of disparity. Less
+            probable points are left out, and listed in the network's `rejected`.
         min_length : float, optional
             Shortest line to keep, in the unit of the images. By default 10 px.
         foil_thickness : float, optional
@@ -205,7 +205,7 @@ class DislocationMap(ViewStack):
         refine : {"auto", "joint", None}, default "auto"
             "joint": after matching, the depth of every line is fitted to all views at once, by
             the pattern along it that they share. None: depths as matched. "auto": "joint" for
-            pairs and for views of one exposure, None for series of tilts and for pairs that are
+            pairs and for views of one exposure, None for tilt series and for pairs that are
             traced. Maps without images are never refined.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
@@ -477,7 +477,7 @@ class DislocationMap(ViewStack):
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines and boundaries on top; returns the axes.
 
-        Lines that were removed as look-alikes are purple, and lettering that was left out is green.
+        Lines that were removed as artefacts are purple, and lettering that was left out is green.
         `kwargs` are passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
         """
         from hyperspy_stereo.plotting.overlay import plot_detection

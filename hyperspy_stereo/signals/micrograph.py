@@ -24,10 +24,11 @@ if TYPE_CHECKING:
 
 
 class Micrograph(SafeSaving, Signal2D):
-    """One TEM, STEM or SEM image, or a series of them (navigation axis = time).
+    """One TEM, STEM or SEM image, or a time series of them (navigation axis = time).
 
     Its methods are those of :class:`~hyperspy_stereo.StereoPair`. One view gives no depth, so call
-    ``measure()`` on their maps where a pair's would be reconstructed, or ``link()`` for a series.
+    ``measure()`` on their maps where a pair's would be reconstructed, or ``link()`` for a time
+    series.
 
     Examples
     --------
@@ -76,7 +77,8 @@ class Micrograph(SafeSaving, Signal2D):
         Returns
         -------
         ParticleMap, or MapSeries for several frames
-            ``.measure()`` gives sizes, classes and spectra, and ``.link()`` the tracks of a series.
+            ``.measure()`` gives sizes, classes and spectra, and ``.link()`` the tracks of a time
+            series.
         """
         return self._as_views().detect_particles(diameter, method, show_progressbar, **settings)
 
@@ -109,7 +111,7 @@ class Micrograph(SafeSaving, Signal2D):
     def denoise(
         self, mask: np.ndarray | None = None, steps: int = 600, show_progressbar: bool | None = None
     ) -> Micrograph:
-        """Denoise a low-dose image or series by a network that learns from it alone.
+        """Denoise a low-dose image or time series by a network that learns from it alone.
 
         Parameters
         ----------
@@ -152,7 +154,8 @@ class Micrograph(SafeSaving, Signal2D):
         Raises
         ------
         TypeError, ValueError
-            If this is a series, the image is empty or too small, or an argument is out of range.
+            If this is a time series, the image is empty or too small, or an argument is out of
+            range.
 
         Examples
         --------
@@ -167,7 +170,7 @@ class Micrograph(SafeSaving, Signal2D):
         """Return the same data as one view, or as a series of single views."""
         if self.axes_manager.navigation_dimension > 1:
             raise ValueError(
-                "A Micrograph is one image or a series, but this one has "
+                "A Micrograph is one image or a time series, but this one has "
                 f"{self.axes_manager.navigation_dimension} navigation axes: take one by inav[...]."
             )
         if has_channels(self.data):

@@ -81,8 +81,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
     Everything of pyxem's :class:`~pyxem.signals.ElectronDiffraction2D` works on it too. What the
     ``calibrate_`` methods find lies in ``metadata.Stereo`` and follows slicing, copying, saving.
-    What other data or settings have made untrue is measured again when it is needed. In all methods
-    `show_progressbar` follows HyperSpy's preferences by default.
+    If the data or the settings change, an outdated calibration is measured again when it is needed.
+    In all methods `show_progressbar` follows HyperSpy's preferences by default.
 
     Examples
     --------
@@ -152,7 +152,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         Energy, convergence angle, step, rotation and flip are taken over, so that this scan may lie
         near the focus, or on its other side. Disc, descan and Kikuchi band are taken over where the
-        mean pattern shows the same, and are otherwise measured. Faults are sought as usual.
+        mean pattern shows the same, and are otherwise measured. Detector defects and scan errors
+        are sought as usual.
 
         Parameters
         ----------
@@ -193,7 +194,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         *,
         clean: bool | None = None,
     ) -> Diffraction4DStereo:
-        """Find the bright-field disc, and the faults of detector and scan, in one pass.
+        """Find the bright-field disc, the detector defects and the scan errors, in one pass.
 
         Bad pixels, spikes, a dark level, an elliptical disc, an uneven dose, flyback, serpentine
         order and the moiré of lattice fringes are corrected wherever the scan is read from now on;
@@ -212,7 +213,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             Also fit how the centre moves over the scan (a plane).
         show_progressbar : bool, optional
         clean : bool, optional
-            False corrects no faults, and leaves out only the pixels that
+            False corrects no defects, and leaves out only the pixels that
             ``metadata.Stereo.dead_pixels`` names already. By default as in the last call, or True.
 
         Returns
@@ -273,7 +274,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             Direction of the line in degrees in detector axes (x right, y down), if known.
         g : (float, float), optional
             The diffraction vector in detector axes, any length: the line is perpendicular to it.
-            With neither given, the direction is found from the data, blind.
+            With neither given, the direction is found from the data.
         show_progressbar : bool, optional
 
         Returns
@@ -340,9 +341,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> Diffraction4DStereo:
         """Find the rotation between scan and detector from the parallax in the data.
 
-        It is measured along the Kikuchi band, and the flip across the band, where dirt or lines
-        show it. A specimen without a band, such as a calibration specimen, shows both in the whole
-        disc. What is given is checked against the data.
+        It is measured along the Kikuchi band, and the flip across the band, where contamination or
+        lines show it. A specimen without a band, such as a calibration specimen, shows both in the
+        whole disc. What is given is checked against the data.
 
         Parameters
         ----------
@@ -645,9 +646,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -------
         DislocationNetwork
             Cores of the lines with sigma and confidence; depths are counted from the focus. Its
-            summary says how much of it is estimated to be right. A
-            series of scans, with a third navigation axis, gives a `TimeSeries` of them; with an
-            active ``dask.distributed`` client, each scan is a job on its cluster.
+            summary says how much of it is estimated to be right. A time series of scans, with a
+            third navigation axis, gives a `TimeSeries` of them; with an active ``dask.distributed``
+            client, each scan is a job on its cluster.
 
         Raises
         ------
@@ -720,8 +721,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> NetworkTopology | ConditionRanking:
         """Say how well the lines reproduce, by reconstructing two halves of the recording.
 
-        The halves have independent noise, as if each had half of the electrons. Errors that they
-        share go unseen, so the score is an upper bound: use it to compare conditions.
+        The halves have independent noise, as if each had half of the electrons. Errors that both
+        halves share go unseen, so use the score to compare conditions, and not as a measure of
+        accuracy.
 
         Parameters
         ----------
@@ -756,9 +758,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         foil: FoilOrientation | None = None,
         show_progressbar: bool | None = None,
     ) -> DislocationNetwork:
-        """Fit the dynamical contrast of lines to the scan: their proof, and their Burgers vectors.
+        """Fit the dynamical contrast of lines to the scan, to test them and find Burgers vectors.
 
-        Depths and positions are fitted together with the exit face and the bending of the foil.
+        Depths and positions are fitted together with the exit surface and the bending of the foil.
         Lines keep their numbers and their sense; a piece that is cut off one is added at the end.
         The beam energy in keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
         Band, rotation and weights are those that the lines were found with. Lines that come from
@@ -968,9 +970,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         layout : {"pair", "line", "band", "disc", "light field"}, optional
-            By default the views of "pair", which then stand for the whole scan: unless they are
-            changed, or detectors are chosen below, their dislocations are found in all views.
-            They keep the scan alive for that.
+            By default the result has the two views of "pair", and keeps a reference to the scan.
+            ``detect_dislocations()`` then uses all views of the scan, unless you change the pair or
+            choose detectors with the arguments below.
             "pair": two detectors far apart along the Kikuchi line, where contrast is the same.
             "line": `n_views` along it. "band": small detectors in rows within 0.25 disc radii of
             it, whose lines must agree. "disc": the whole disc. "light field": up to 16 rows of 8
@@ -978,14 +980,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         n_views : int, optional
             Number of views of "line", or along the line for the others.
         radius : float, optional
-            Of a detector in px. By default 0.3 of the disc for "pair" and "line".
+            Radius of a detector in px. By default 0.3 of the disc for "pair" and "line".
         shape : {"auto", "circle", "slit"}
             A slit along the Kikuchi line keeps contrast that changes quickly across it; with a
             radius it has the area of that circle. "auto": circles, but for "pair" and "line"
             without radius and direction the slits that :meth:`calibrate_kikuchi` found best.
         direction : "auto" or float
             Azimuth of the line of detectors in degrees in detector axes; "auto" is the
-            calibrated Kikuchi line, found blind if it is not calibrated yet.
+            calibrated Kikuchi line, which is found from the data if it is not calibrated yet.
         positions : sequence of (x, y), optional
             Centres of the detectors in px, instead of a layout.
         segments : int or (int, int), optional
@@ -1098,7 +1100,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         radius : float, optional
-            Of the detectors at first, px. By default they are as large as those of
+            Initial radius of the detectors, px. By default they are as large as those of
             :meth:`virtual_stereo`, and lie as far from the Kikuchi line.
         direction, rotation, show_progressbar
             As in :meth:`virtual_stereo`, with the same errors. The detectors snap to the Kikuchi
@@ -1172,7 +1174,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         number : int
-            Of regions, 2 to 20. Other values raise ValueError.
+            Number of regions, from 2 to 20. Other values raise ValueError.
         show_progressbar : bool, optional
 
         Returns

@@ -81,7 +81,7 @@ class StereoPair(ViewStack):
         ----------
         left, right : signal or array of shape (H, W)
             Of the same size and calibration. Left is the one with the larger incidence along x:
-            swapped, they mirror the depth. Two series over time, (T, H, W), make a series of pairs.
+            swapped, they mirror the depth. Two time series, (T, H, W), make a time series of pairs.
         stereo_angle : float
             Angle between the two viewing directions in degrees, above 0 and below 90.
         geometry : {"tilt", "tiltless"}
@@ -92,7 +92,7 @@ class StereoPair(ViewStack):
             In `units`. By default that of the images' axes, else 1 px. A scale of 0, -1 or another
             impossible size counts as unknown.
         units : str, optional
-            Of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm".
+            Unit of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm".
             By default that of the images' axes, else "px".
 
         Raises
@@ -145,16 +145,16 @@ class StereoPair(ViewStack):
         Parameters
         ----------
         images : sequence of signals or arrays of shape (H, W), or one stack (N, H, W)
-            One for each segment, of one exposure. A list of series (T, H, W) makes a series.
-            With `rings` or `sectors`, list them ring by ring from the centre; titles that end in A
-            to D, or that differ in their numbers, are sorted.
+            One for each segment, of one exposure. A list of time series (T, H, W) makes a time
+            series. With `rings` or `sectors`, list them ring by ring from the centre; titles that
+            end in A to D, or that differ in their numbers, are sorted.
         stereo_angle : float or sequence of float, optional
             Degrees between the mean directions of two opposite segments: every view is inclined by
             half of it. For several rings one angle for each image, that of its ring.
         azimuths : sequence of float, optional
-            Of each segment in degrees in the image's axes (x right, y down), scan rotation
-            included. Any directions will do, as long as they differ within a ring. With `rings` or
-            `sectors`, those of one ring suffice, and by default they are measured.
+            Direction of each segment in degrees in the image's axes (x right, y down), scan
+            rotation included. Any directions will do, as long as they differ within a ring. With
+            `rings` or `sectors`, those of one ring suffice, and by default they are measured.
         pixel_size, units
             As for :meth:`from_images`.
         convergence_angle, inner, outer : float, optional
@@ -242,7 +242,7 @@ class StereoPair(ViewStack):
         return log.recorded_in(views, "from_segments")
 
     def as_lazy(self, *args: Any, **kwargs: Any) -> LazyStereoPair:
-        """Return lazy views as HyperSpy does; a pair still stands for its scan."""
+        """Return lazy views as HyperSpy does; a pair keeps its reference to its scan."""
         lazy = super().as_lazy(*args, **kwargs)
         if (source := source_of(self)) is not None:
             set_source(lazy, source)
@@ -253,10 +253,11 @@ class StereoPair(ViewStack):
         """Register images of a tilted specimen and rotate the tilt axis to the vertical.
 
         Views with five or more small round particles, such as gold beads, are registered by these.
-        Two images more than 8° apart are posed as views of dark or bright dislocations in one foil,
-        and the fine detail of its faces gives the tilt axis; `n_inliers` is then 0. Otherwise a
-        similarity is found from SIFT features matched by RANSAC or, where these are few, from the
-        lines that both views show; if that fails, a pair is posed by its dislocations at any angle.
+        Two images more than 8° apart are registered as views of dark or bright dislocations in one
+        foil, and the fine detail of its surfaces gives the tilt axis; `n_inliers` is then 0.
+        Otherwise a similarity is found from SIFT features matched by RANSAC or, where these are
+        few, from the lines that both views show; if that fails, a pair is registered by its
+        dislocations at any angle.
 
         What is left over is parallax: it is rotated into the rows, and the vertical disparity
         driven to zero. A data strip below the images is cut off; scale bars and text are painted
@@ -276,13 +277,13 @@ class StereoPair(ViewStack):
         Returns
         -------
         StereoPair
-            The views on a common grid, cropped to what all of them show. A pair that was posed by
-            its dislocations keeps all of its common area, and has blank corners.
-            ``metadata.Stereo.Alignment`` holds `tilt_axis` (degrees), `tilt_axis_known`,
-            `residual` (px, across the parallax), of a series `moved` and `residual_along` (px,
-            along it), and of a pair `matrix` (2 x 3: px of the left input -> px of the right),
-            `n_inliers`, `n_matches` and `parallax` (px, its spread); `particles` is the number of
-            those that registered the views, if any did.
+            The views on a common grid, cropped to what all of them show. A pair that was registered
+            by its dislocations keeps all of its common area, and has blank corners.
+            ``metadata.Stereo.Alignment`` holds `tilt_axis` (degrees), `tilt_axis_known`, `residual`
+            (px, across the parallax), of a tilt series `moved` and `residual_along` (px, along it),
+            and of a pair `matrix` (2 x 3: px of the left input -> px of the right), `n_inliers`,
+            `n_matches` and `parallax` (px, its spread); `particles` is the number of those that
+            registered the views, if any did.
 
         Raises
         ------
@@ -355,7 +356,7 @@ class StereoPair(ViewStack):
 
         The result, in memory, is for display and for detecting lines. Depths and round particles
         are still fitted to the recorded views, which are kept in ``metadata.Stereo.Denoising``.
-        One network serves all frames of a series over time. Noise is taken to be independent from
+        One network serves all frames of a time series. Noise is taken to be independent from
         position to position: images that were blurred or compressed keep theirs.
         :func:`hyperspy_stereo.image.denoising.denoised` says how it works.
 
@@ -364,7 +365,8 @@ class StereoPair(ViewStack):
         mask : array_like of bool, optional
             Recorded positions of a sparse scan, in the images or the scan; the others are filled.
         steps : int
-            Of the training. 600 take a minute on two cores, whatever the size of the images.
+            Number of training steps; 600 take a minute on two cores, whatever the size of the
+            images.
         show_progressbar : bool, optional
             By default HyperSpy's preference.
 
@@ -418,7 +420,7 @@ class StereoPair(ViewStack):
 
         Returns
         -------
-        DislocationMap, or MapSeries of a series over time
+        DislocationMap, or MapSeries of a time series
             Probability of a line in each view; lazy if this is. ``metadata.Stereo.Detection`` holds
             the images, the map of boundaries, the method and its settings, the name, version and
             SHA-256 of its weights, and the threshold.
@@ -440,10 +442,10 @@ class StereoPair(ViewStack):
         single views out before, not after. Each row of views along the Kikuchi line shows other
         lines, and ``reconstruct()`` keeps what several rows agree on.
 
-        With "auto", the unchanged pair of ``virtual_stereo()`` stands for the light field of its
-        scan. Segments of known radii, and the layout "pair", are read as a coarse light field.
-        Either way the map has two views and the depths of their lines, but no boundaries. An
-        option of "unet" chooses that method instead.
+        With "auto", the lines of an unchanged pair of ``virtual_stereo()`` are found in the whole
+        light field of its scan. Segments of known radii, and the layout "pair", are read as a
+        coarse light field. Either way the map has two views and the depths of their lines, but no
+        boundaries. An option of "unet" chooses that method instead.
 
         The two views in a map of segments are the means of those at either end of the Kikuchi
         line; ``metadata.Stereo.Segments`` says which. "unet" and "ridge" use no others, and warn.
@@ -492,8 +494,9 @@ class StereoPair(ViewStack):
     ) -> NetworkTopology | ConditionRanking:
         """Say how well the lines reproduce, by reconstructing two halves of the recording.
 
-        The halves have independent noise, as if each had half of the electrons. Errors that they
-        share go unseen, so the score is an upper bound: use it to compare conditions.
+        The halves have independent noise, as if each had half of the electrons. Errors that both
+        halves share go unseen, so use the score to compare conditions, and not as a measure of
+        accuracy.
 
         Parameters
         ----------
@@ -551,7 +554,7 @@ class StereoPair(ViewStack):
 
         Returns
         -------
-        ParticleMap, or MapSeries of a series over time
+        ParticleMap, or MapSeries of a time series
             Positions are computed at once, also of lazy views, of which only as many are in memory
             as there are threads. Their responses and images stay lazy, unless they are refocused.
 

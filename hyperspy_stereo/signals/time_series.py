@@ -41,7 +41,9 @@ def over_time(make: Callable[..., ViewStack], images: Sequence[Any]) -> ViewStac
         i.axes_manager.navigation_size if isinstance(i, BaseSignal) else len(i) for i in images
     }
     if len(counts) > 1:
-        raise ValueError(f"the series have {sorted(counts)} frames: give as many of each view.")
+        raise ValueError(
+            f"the time series have {sorted(counts)} frames: give as many of each view."
+        )
 
     def frame(image: Any, number: int) -> Any:
         return image.inav[number] if isinstance(image, BaseSignal) else image[number]
@@ -69,7 +71,7 @@ def for_each_frame(
         finished, "frames", time.size, disable=not _checks.wanted(show_progressbar)
     ):
         if isinstance(result, Exception):
-            result.add_note(f"This happened in frame {number} of the series.")
+            result.add_note(f"This happened in frame {number} of the time series.")
             raise result
         results[number] = result
         if client is not None and hasattr(result, "provenance"):  # they were issued on the worker
@@ -95,9 +97,9 @@ def _detected(detect: Callable[[ViewStack], Any], views: ViewStack) -> Any:
 
 
 class MapSeries:
-    """Maps of lines or particles of a series; each frame is detected on demand.
+    """Maps of lines or particles of a time series; each frame is detected on demand.
 
-    Made by ``detect_dislocations()`` and ``detect_particles()`` of a series of views: a
+    Made by ``detect_dislocations()`` and ``detect_particles()`` of a time series of views: a
     `StereoPair` with a navigation axis for the time besides that of the views. ``maps[3]`` is the
     map of the fourth frame.
     """

@@ -168,7 +168,7 @@ class ViewStack(SafeSaving, Signal2D):
 
     @property
     def n_views(self) -> int:
-        """Number of views (1 for a single image); of a series over time those of each frame."""
+        """Number of views (1 for a single image); of a time series those of each frame."""
         shape = self.axes_manager.navigation_shape
         return int(shape[0]) if shape else 1
 

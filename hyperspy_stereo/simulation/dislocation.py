@@ -37,7 +37,7 @@ class Dislocation:
     Parameters
     ----------
     points : array_like of shape (n, 3)
-        Corners x, y, z of the line in nm, n >= 2; z from the entrance face along the beam. The
+        Corners x, y, z of the line in nm, n >= 2; z from the entrance surface along the beam. The
         order of the points is the line sense. A line whose last point is its first is a loop.
     burgers : array_like of shape (3,)
         Burgers vector in nm in the specimen frame (x right, y down, z along the beam), FS/RH: the

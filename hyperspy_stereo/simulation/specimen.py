@@ -77,32 +77,34 @@ class Specimen:
     """A foil with its defects and the two-beam condition under which it is imaged.
 
     Lengths are nm; the frame is that of the image with its origin at the upper left corner of the
-    field of view: x right, y down, z along the beam from the entrance face, which is flat.
+    field of view: x right, y down, z along the beam from the entrance surface, which is flat.
 
     Attributes
     ----------
     size : tuple of float
         Width and height of the field of view, nm.
     thickness : float
-        Thickness of the foil at the middle of the field, nm.
+        Thickness of the foil at the middle of the field of view, nm.
     beam : TwoBeam
-        Condition at the middle of the field in the first grain.
+        Condition at the middle of the field of view in the first grain.
     dislocations : tuple of Dislocation
         Lines; partials are lines of their own.
     kinds : tuple of str
         What each dislocation belongs to: "line", "loop", "helix", "pile-up", ...; all are "line"
         where none is given.
     faults : tuple of StackingFault
-        Faulted strips between partials.
+        Stacking faults between partials.
     boundaries : tuple of Boundary
-        Planes that do not cross inside the field, in the order in which their normals point.
+        Planes that do not cross inside the field of view, in the order in which their normals
+        point.
     grain_deviations : tuple of float
         Excitation error of each grain minus that of `beam`, 1/nm; one more than `boundaries`.
     spots : tuple of SurfaceSpot
         Blobs and contamination.
     wedge, bend : (3, 3) ndarray
         Polynomials added to the thickness (nm) and to the excitation error (1/nm): the sum of
-        terms[i, j] u**i v**j, u and v from -1 to 1 over the width and the height of the field.
+        terms[i, j] u**i v**j, u and v from -1 to 1 over the width and the height of the field of
+        view.
     crystal, seed : str, int or None
         Name of the crystal and the seed it was drawn from, for the record.
     voltage : float or None
@@ -119,8 +121,8 @@ class Specimen:
     TypeError
         If a part has the wrong type.
     ValueError
-        If a number is invalid, the foil is not thicker than 0 nm everywhere in the field, or parts
-        that belong together differ in number.
+        If a number is invalid, the foil is not thicker than 0 nm everywhere in the field of view,
+        or parts that belong together differ in number.
 
     Examples
     --------
@@ -148,7 +150,7 @@ class Specimen:
 
     def __post_init__(self) -> None:
         check_type(self.beam, TwoBeam, "beam", "TwoBeam(g, s, xi_g)")
-        size = finite(self.size, "size", "width and height of the field in nm", (2,))
+        size = finite(self.size, "size", "width and height of the field of view in nm", (2,))
         require((size > 0).all(), "size", "a width and a height above 0 nm", self.size)
         lines = _tuple_of(Dislocation, self.dislocations, "dislocations")
         if isinstance(self.kinds, str):
@@ -197,10 +199,10 @@ class Specimen:
         least = np.argmin(thickness)
         if thickness.flat[least] <= 0:
             raise ValueError(
-                "the foil must be thicker than 0 nm everywhere in the field, but the wedge leaves "
-                f"{thickness.flat[least]:.4g} nm at x = {x.flat[least]:.4g}, y = "
+                "the foil must be thicker than 0 nm everywhere in the field of view, but the wedge "
+                f"leaves {thickness.flat[least]:.4g} nm at x = {x.flat[least]:.4g}, y = "
                 f"{y.flat[least]:.4g} nm: take a thicker foil or a weaker wedge. Views that rotate "
-                "the field see up to 1.4 times as far."
+                "the field of view see up to 1.4 times as far."
             )
 
     def thickness_at(self, x: ArrayLike, y: ArrayLike) -> np.ndarray:

@@ -44,7 +44,7 @@ class Truth:
         Views before noise, share of the incident electrons. Of one beam alone, for a 4D scan too,
         whose patterns hold the diffracted disc as well.
     line_mask, boundary_mask, distractor_mask : (V, H, W) bool ndarray
-        Pixels of visible lines, of grain boundaries and fault strips, and of blobs and
+        Pixels of visible lines, of grain boundaries and stacking faults, and of blobs and
         contamination.
     line_index : (V, H, W) int16 ndarray
         Number of the nearest line at pixels of `line_mask`, -1 elsewhere.

@@ -1,7 +1,7 @@
 """Two-beam dynamical contrast of dislocations, and of the perfect crystal.
 
 The frame is that of the specimen: x right, y down, z along the beam from the entrance face (z = 0)
-to the exit face. `docs/simulation.md` derives what is computed here.
+to the exit surface. `docs/explanation/contrast.md` derives what is computed here.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def bright_dark_field(
         Inclination (theta_x, theta_y) of the rays in rad (not mrad).
     focus_depth : float, default 0.0
         Depth z_f in nm at which a ray crosses its pixel: pixel r is the ray
-        r + incidence * (z - z_f). The default is the entrance face.
+        r + incidence * (z - z_f). The default is the entrance surface.
     slice_thickness : float, default 1.0
         Wanted thickness of a slice in nm; the foil is cut into the next whole number of equal
         slices. The error is of second order: take 0.5 nm for 0.003 in intensity, except within
@@ -74,7 +74,8 @@ def bright_dark_field(
     Notes
     -----
     Columns are independent, the foil's surfaces do not relax the displacement and the crystal is
-    elastically isotropic. A fault between partials is not part of the lines: see `StackingFault`.
+    elastically isotropic. A stacking fault between partials is not part of the lines: see
+    `StackingFault`.
 
     P. B. Hirsch et al., Electron Microscopy of Thin Crystals (1977), chapters 8 to 11; J. P. Hirth,
     J. Lothe, Theory of Dislocations (1982).

@@ -135,8 +135,9 @@ def doubt_reference(agreement: Agreement, chance: float, units: str) -> list[str
         for side in (agreement.lines, agreement.reference)
     )
     return [
-        "The lines fit the reference no better than by chance. Check that it shows the same field, "
-        f"from the same corner, and in {units}: the lines span {own}, and the reference {other}."
+        "The lines fit the reference no better than by chance. Check that it shows the same field "
+        f"of view, from the same corner, and in {units}: the lines span {own}, and the reference "
+        f"{other}."
     ]
 
 

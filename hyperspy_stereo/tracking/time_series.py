@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class TimeSeries(Sequence[Any]):
-    """Particles or lines in 3D, for each frame of a series.
+    """Particles or lines in 3D, for each frame of a time series.
 
     Parameters
     ----------
@@ -92,8 +92,8 @@ class TimeSeries(Sequence[Any]):
         particles = hasattr(self.results[0], "radius")
         if not particles and not hasattr(self.results[0], "points"):
             raise ValueError(
-                "Lines are linked in space, which takes two views of each frame. Of a series of "
-                "one view, measure() gives length and density frame by frame."
+                "Lines are linked in space, which takes two views of each frame. Of a time series "
+                "of one view, measure() gives length and density frame by frame."
             )
         columns = (self._particles if particles else self._lines)(reach, gap)
         name = "particle" if particles else "line"
@@ -156,7 +156,7 @@ class TimeSeries(Sequence[Any]):
             }
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.3, link: bool = True) -> Path:
-        """Write the series as an animated GIF, seen along the beam.
+        """Write the time series as an animated GIF, seen along the beam.
 
         Colours show depths, on one scale for all frames; numbers are those of :meth:`link`.
 

@@ -83,7 +83,7 @@ def _parser() -> argparse.ArgumentParser:
         if name == "particles":
             add("--micrographs", required=True, help="folder of NAME.jpg and NAME_labels.png")
         if name == "light_field":
-            add("--textures", metavar="FOLDER", help="real pictures to lay on the foils' faces")
+            add("--textures", metavar="FOLDER", help="real pictures to lay on the foils' surfaces")
         if name == "detector":
             add(
                 "--watch",

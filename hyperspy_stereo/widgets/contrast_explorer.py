@@ -45,7 +45,7 @@ class ContrastCase:
     kind : str
         One of `KINDS`. The loop has a radius of 30 nm and its Burgers vector along its normal.
     depth : float
-        Of the middle of the line as a fraction of the thickness, 0 (entrance face) to 1.
+        Depth of the middle of the line as a fraction of the thickness, 0 (entrance surface) to 1.
     inclination : float
         Of the line to the foil in degrees, -80 to 80; of the plane of a loop.
     azimuth : float

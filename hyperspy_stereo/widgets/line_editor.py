@@ -40,7 +40,7 @@ TOOLS = {
     ),
     "join": Tool("Click the two ends that belong together.", 2),
     "cut": Tool("Click where a line is to be split.", 1),
-    "boundary": Tool("Click a line that is a boundary, a fault or a step.", 1),
+    "boundary": Tool("Click a line that is a boundary, a stacking fault or a step.", 1),
 }
 
 

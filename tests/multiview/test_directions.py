@@ -109,7 +109,11 @@ def test_mirrored_patterns_are_flipped(finder):
 
 @pytest.mark.parametrize(
     ("coverage", "is_corrected", "words"),
-    [(0.96, True, "counted anticlockwise"), (0.86, False, "The notes are kept"), (0.81, False, "")],
+    [
+        (0.96, True, "counted anticlockwise"),
+        (0.86, False, "directions are kept"),
+        (0.81, False, ""),
+    ],
 )
 def test_the_traced_lines_tell_mirrored_notes_where_the_axis_is_unsure(
     finder, monkeypatch, coverage, is_corrected, words

@@ -70,7 +70,7 @@ def test_repeated_exposures_do_not_confirm_each_other(images):
     assert "undecided: it needs a third tilt" in repr(check_by_prediction(geometry))
 
 
-@pytest.mark.filterwarnings("ignore:.*cannot be placed")
+@pytest.mark.filterwarnings("ignore:.*cannot be registered")
 def test_a_wrong_axis_does_not_pass(images):
     geometry = reconstruct_geometry(images, rotations_of(TILTS, axis=50), GROUPS)
     assert check_by_prediction(geometry).passed is not True
@@ -87,7 +87,7 @@ def test_exchanged_tilts_are_corrected_and_said(images):
 def test_an_image_without_lines_is_named_and_two_images_are_undecided(images):
     noise = np.random.default_rng(0).poisson(500, images[2].intensity.shape)
     given = [*images[:2], replace(images[2], intensity=noise)]
-    with pytest.warns(CalibrationWarning, match="image 2 cannot be placed"):
+    with pytest.warns(CalibrationWarning, match="image 2 cannot be registered"):
         geometry = reconstruct_geometry(given, ROTATIONS[:3], GROUPS[:3])
     assert check_by_prediction(geometry).passed is None
 

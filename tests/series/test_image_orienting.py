@@ -102,7 +102,7 @@ def test_a_reflection_may_be_given_by_its_family():
     [
         ("g_azimuth", 25, "image e should have .* at an azimuth"),
         ("g_azimuth", 180, "arrow of image e seems to be reversed"),
-        ("holder_angles", (10, 10), "notes of image e do not fit"),
+        ("holder_angles", (10, 10), "parameters of image e do not fit"),
     ],
 )
 def test_the_image_with_wrong_notes_is_named(field, change, words):
@@ -115,7 +115,7 @@ def test_the_image_with_wrong_notes_is_named(field, change, words):
 def test_a_wrong_reflection_is_named():
     material, notes, _ = route("one zone")
     notes.g[1] = (0, 2, -2)
-    with pytest.raises(ValueError, match="notes of image b do not fit"):
+    with pytest.raises(ValueError, match="parameters of image b do not fit"):
         orient_images(notes, material, 200)
 
 

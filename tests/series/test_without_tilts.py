@@ -152,7 +152,7 @@ def test_negatives_are_inverted_an_empty_image_is_placed_and_another_area_is_not
     images = as_signals([draw_panels()[0], empty, elsewhere])
     with (
         pytest.warns(ImageQualityWarning, match="as in a negative"),
-        pytest.warns(CalibrationWarning, match=r"image 3 cannot be placed.*mark_points"),
+        pytest.warns(CalibrationWarning, match=r"image 3 cannot be registered.*mark_points"),
     ):
         network = reconstruct_series(images, "Fe", g=G[:3], mode="WB-TEM")
     assert network.metadata.Stereo.Series.is_placed == [True, True, False]
@@ -164,7 +164,7 @@ def test_an_image_that_is_not_placed_keeps_its_lines_and_changes_no_count(tmp_pa
     arcs = draw_arcs(seed=5, count=12)
     images = as_signals([draw_panel(arcs, CAMERAS[2], seed=5), *draw_panels()[:2]])
     with (
-        pytest.warns(CalibrationWarning, match="image 1 cannot be placed.*that image alone"),
+        pytest.warns(CalibrationWarning, match="image 1 cannot be registered.*that image alone"),
         pytest.warns(CalibrationWarning, match="in the frame of image 2"),
     ):
         network = reconstruct_series(images, "Fe", g=[G[2], *G[:2]], mode="BF-TEM")

@@ -97,7 +97,7 @@ def test_what_cannot_be_reconstructed_or_compared_is_refused():
         series().tomogram(thickness=0.1)
     with pytest.raises(ValueError, match="place_tomogram"):
         network().compare(np.zeros((9, 9, 9)))
-    with pytest.raises(ValueError, match="calibrate the series"):
+    with pytest.raises(ValueError, match="calibrate the tilt series"):
         DislocationNetwork([[0, 0, 0], [9, 0, 0]], [0, 0]).compare(series().tomogram())
 
 

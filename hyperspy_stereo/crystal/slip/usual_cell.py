@@ -38,9 +38,10 @@ def warn_of_unusual_cell(crystal: Crystal) -> None:
     ]
     warnings.warn(
         f"{crystal.name} has a cell of {_edges(crystal.direct)}, but this structure is usually "
-        f"indexed in a cell of {_edges(usual_axes)}. All indices of the notes, of the result and "
-        f"of a load refer to the first cell, in which the usual {', '.join(examples)}. If your "
-        "indices are the usual ones, give a crystal with the usual cell.",
+        f"indexed in a cell of {_edges(usual_axes)}. All indices in the acquisition parameters, in "
+        "the result and of a load refer to the first cell, in which the usual "
+        f"{', '.join(examples)}. If your indices are the usual ones, give a crystal with the usual "
+        "cell.",
         CalibrationWarning,
         stacklevel=4,
     )

@@ -116,8 +116,8 @@ def open_places(network: LineSet) -> pd.DataFrame:
     frame = network.crystal_frame
     if series.is_open is None:
         raise ValueError(
-            "These lines were saved by version 0.4, which did not record where the network is "
-            "open. Call reconstruct_series() again."
+            "These lines were saved by version 0.4, which did not record dangling ends and "
+            "unbalanced nodes. Call reconstruct_series() again."
         )
     assert network.burgers is not None
     rows, labels = [], labels_of(network)

@@ -55,12 +55,13 @@ def warnings_for(findings: Mapping[str, Any]) -> list[str]:
             "lines, crop the scan to it with s.inav and reconstruct that, or tilt it to a band."
         ),
         "planar_faults": (
-            "Planar faults show their fringes in {:.0%} of the scan. The partials at their borders "
-            "are among the lines, and lines that cross the fringes are less sure."
+            "Stacking faults or other planar defects show their fringes in {:.0%} of the scan. The "
+            "partials at their borders are among the lines, and lines that cross the fringes are "
+            "less sure."
         ),
         "bending": (
             "The lattice bends by {:.0f} mrad over the scan. The views follow the Kikuchi band, "
-            "but have less room in the disc: a smaller field gives surer depths."
+            "but have less room in the disc: a smaller field of view gives more accurate depths."
         ),
     }
     return [text.format(findings[name]) for name, text in messages.items() if name in findings]

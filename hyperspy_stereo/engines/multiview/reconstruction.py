@@ -32,12 +32,12 @@ from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.threads import one_blas_thread
 
-STAGES = ("Detecting the lines", "Placing the images", "Tracing the lines")
+STAGES = ("Detecting the lines", "Registering the images", "Tracing the lines")
 MAX_TRACED_VIEWS = 12  # further views only adjust the lines
 PLACEMENT_ADVICE = (
-    "Check that the images show dislocations of one area, at most half a field apart and at one "
-    "scan rotation, and that mode, pixel size and any holder_angles and holder_axis are right. "
-    "To place an image by hand, click three of its points in mark_points()."
+    "Check that the images show dislocations of one area, at most half a field of view apart and "
+    "at one scan rotation, and that mode, pixel size and any holder_angles and holder_axis are "
+    "right. To register an image by hand, click three of its points in mark_points()."
 )
 
 
@@ -199,19 +199,19 @@ def check_placement(placement: Placement | None, names: list[str], needs_first: 
     """Return a placement that can be used, and warn of the images that it lacks or exchanges."""
     if placement is None:
         raise PlacementError(
-            f"{', '.join(names)} cannot be placed on each other: no two of them at different tilts "
-            f"share enough lines. {PLACEMENT_ADVICE}"
+            f"{', '.join(names)} cannot be registered to each other: no two of them at different "
+            f"tilts share enough lines. {PLACEMENT_ADVICE}"
         )
     if needs_first and 0 not in placement.views:
         raise PlacementError(
-            f"{names[0]}, on which the roi is drawn, cannot be placed among the other images. "
+            f"{names[0]}, on which the roi is drawn, cannot be registered to the other images. "
             f"Begin with another image, or choose a larger roi. {PLACEMENT_ADVICE}"
         )
     missing = np.setdiff1d(np.arange(len(names)), placement.views)
     warn_of_placement(names, missing, placement.views, placement.notes_of)
     if linked := ", ".join(names[index] for index in placement.linked):
         warnings.warn(
-            f"{linked}: placed by texture, edges or marked points, as few lines of the other "
+            f"{linked}: registered by texture, edges or marked points, as few lines of the other "
             "images fit. That is right if most lines vanish there. If plot_scans() shows them "
             "beside their contrast instead, check holder_angles.",
             CalibrationWarning,
@@ -227,15 +227,15 @@ def warn_of_placement(
     messages = []
     if left_out := [names[index] for index in missing]:
         messages.append(
-            f"{', '.join(left_out)} cannot be placed among the other images, and "
+            f"{', '.join(left_out)} cannot be registered to the other images, and "
             f"{'is' if len(left_out) == 1 else 'are'} left out. {PLACEMENT_ADVICE}"
         )
     for image, notes in zip(placed, notes_of, strict=True):
         if image < notes:
             messages.append(
-                f"{names[image]} and {names[notes]} seem to be exchanged: they fit much "
-                "better if each has the notes of the other, and so they are used. Check the order "
-                "of the files, and that of their notes."
+                f"{names[image]} and {names[notes]} seem to be exchanged: they fit much better if "
+                "each has the acquisition parameters of the other, and are used that way. Check "
+                "the order of the files, and that of their acquisition parameters."
             )
     for message in messages:
         warnings.warn(message, CalibrationWarning, stacklevel=4)

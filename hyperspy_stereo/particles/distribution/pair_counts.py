@@ -123,7 +123,7 @@ def box_overlap(r: ArrayLike, box: ArrayLike) -> NDArray:
         raise ValueError(f"The sides of a box are positive; {[a, b, c]} were given.")
     if distance.max(initial=0.0) > min(a, b) * (1 + 1e-9):
         raise ValueError(
-            f"Distances go up to the smaller side of the field ({min(a, b):.4g}); "
+            f"Distances go up to the smaller side of the field of view ({min(a, b):.4g}); "
             f"{distance.max():.4g} was given. Take a smaller r_max."
         )
     u = np.minimum(1.0, c / np.maximum(distance, 1e-300))

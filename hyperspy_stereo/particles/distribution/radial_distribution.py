@@ -331,7 +331,7 @@ def radial_distribution(
         raise ValueError(f'correction must be "slab" or "none"; {correction!r} was given.')
     if not 0 < bin_width < r_max or not r_max <= min(sides[:2]) * (1 + 1e-9):
         raise ValueError(
-            "bin_width and r_max must grow from 0 to the smaller side of the field "
+            "bin_width and r_max must grow from 0 to the smaller side of the field of view "
             f"({min(sides[:2]):.4g} {units}); bin_width={bin_width!r} and r_max={r_max!r} given."
         )
     bins = min(int(np.ceil(r_max / bin_width - 1e-9)), int(min(sides[:2]) / bin_width))

@@ -44,8 +44,8 @@ def plot_prediction(
     if prediction is None or np.isnan(prediction.distances).all():
         reason = "not made" if prediction is None else describe_prediction(prediction)
         raise ValueError(
-            f"The check by prediction has no distances to draw ({reason}). Look at "
-            "plot_scans() instead."
+            f"The cross-validation has no distances to draw ({reason}). Look at plot_scans() "
+            "instead."
         )
     numbers = [image_number(network, index) for index in range(len(series.steps))]
     if ax is None:
@@ -82,7 +82,7 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction, numbers:
         ax.add_collection(lines, autolim=False)
     ax.legend(
         [Line2D([], [], color=colour, lw=1.3, path_effects=rim) for colour in (PREDICTED, FLAT)],
-        ["predicted by the others", "flat network"],
+        ["predicted by the others", "constant-depth baseline"],
         loc="upper center",
         bbox_to_anchor=(0.5, 0),
         ncols=2,
@@ -97,7 +97,7 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str], numbers: lis
     highest = 0.0
     for side, positions, colour, name in (
         (-1, prediction.predicted, PREDICTED, "prediction"),
-        (1, prediction.flat, FLAT, "flat network"),
+        (1, prediction.flat, FLAT, "constant-depth baseline"),
     ):
         distances = distances_from_seen(prediction, positions)
         by_image = [distances[prediction.image == index] for index in judged]
@@ -122,7 +122,7 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str], numbers: lis
     verdict = VERDICTS[prediction.passed]
     if prediction.is_mirrored:  # the distances cannot show that
         verdict += ",\nthe indices fit the mirror image"
-    ax.set_title(f"check by prediction: {verdict}", fontsize="medium")
+    ax.set_title(f"cross-validation: {verdict}", fontsize="medium")
     ax.spines[["top", "right"]].set_visible(False)
     ax.legend(
         loc="upper center",

@@ -33,12 +33,12 @@ def _joint_fit(series: dict[str, Any]) -> list[str]:
     faces = "with" if series["relaxed_faces"] else "without"
     names = np.array(["entrance", "exit"])[series.get("faces_by_texture", [False, False])]
     listed = " and the ".join(names)
-    by_texture = f"Surface texture, matched between the scans, gave the {listed} face."
+    by_texture = f"Surface texture, matched between the scans, gave the {listed} surface."
     return [
         *([by_texture] if len(names) else []),
         "The lines of the scans were registered, triangulated and merged. One network, one foil "
         "and the pose of each scan were then fitted to the contrast of all scans, including those "
-        f"with g·b = 0, with {cores} and {faces} image dislocations at the faces; missing lines "
+        f"with g·b = 0, with {cores} and {faces} image dislocations at the surfaces; missing lines "
         "were sought in the residual.",
         f"The contrast was that of the systematic row of each g in {series['crystal']}, with many "
         "beams, isotropic elasticity and the column approximation [contrast].",
@@ -86,8 +86,8 @@ def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
     sentences, labels = [], np.array(labels_of(result), int)[result.line_index]
     if n_overruled := np.count_nonzero(overruled(result)):
         sentences.append(
-            f"The operator overruled {n_overruled} of the verdicts on the visibility of the lines, "
-            "and the probabilities of their vectors were revised accordingly."
+            f"The operator overruled {n_overruled} of the automatic ratings of the visibility of "
+            "the lines, and the probabilities of their vectors were revised accordingly."
         )
     for choice, text in (
         (Choice.HAND, "The Burgers vector was chosen by hand for {}."),

@@ -42,7 +42,7 @@ from hyperspy_stereo.series.reading.conditions import MIN_CONVERGENCE_MRAD
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.solvers import is_solver_failure
 
-STAGES = ("Registering the faces", "Fitting the contrast")
+STAGES = ("Registering the surfaces", "Fitting the contrast")
 # Few vectors from images reach the threshold of scans, which would withhold many right ones.
 MIN_PROBABILITY = 0.5
 # Relative standard deviations on the development areas.
@@ -58,10 +58,10 @@ REQUIREMENTS = (
     "and their convergence_angle in mrad."
 )
 TWIN_WARNING = (
-    "The notes fit the crystal and its twin about the zone axis alike. The one was chosen in which "
-    "more lines are screws or lie in glide planes, but the indices of vectors and planes may be "
-    "the twin's. A reflection from a second zone decides, and so do indices with the signs of the "
-    "Kikuchi pattern."
+    "The acquisition parameters fit the crystal and its twin about the zone axis alike. The "
+    "orientation in which more lines are screws or lie in glide planes was chosen, but the indices "
+    "of vectors and planes may be the twin's. A reflection from a second zone decides, and so do "
+    "indices with the signs of the Kikuchi pattern."
 )
 
 
@@ -100,8 +100,8 @@ def unexplained_if_solver_fails() -> Iterator[None]:
 def warn_of_kept_geometry(reason: str) -> None:
     """Say that a fit was begun in vain, with a clause that says why."""
     warnings.warn(
-        f"The contrast is not fitted, because {reason}. The lines are those of the geometry, and "
-        "their Burgers vectors rest on their visibility.",
+        f"The contrast is not fitted, because {reason}. The lines come from their parallax, and "
+        "their Burgers vectors from the invisibility criterion.",
         ImageQualityWarning,
         stacklevel=3,
     )
@@ -196,9 +196,9 @@ def _deviation_mrad(scan: PlacedScan) -> float:
 def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
     if not fit.has_face.any():
         warnings.warn(
-            "The faces of the foil show no texture, so that only the lines give the shifts and the "
-            "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
-            "show the texture, and a measured foil_thickness corrects the density.",
+            "The surfaces of the foil show no texture, so that only the lines give the shifts and "
+            "the thickness. Depths, density and Burgers vectors are less certain. A higher dose "
+            "may show the texture, and a measured foil_thickness corrects the density.",
             ImageQualityWarning,
             stacklevel=3,
         )
@@ -214,8 +214,8 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
     if doubts:
         warnings.warn(
             f"Much of the network may be missing or at a wrong depth: {', and '.join(doubts)}. "
-            "Compare it with the images in plot_scans(). Six images under three strong "
-            "reflections, each a little beyond its Bragg condition, give the best result.",
+            "Compare it with the images in plot_scans(). Six images under three strong two-beam "
+            "conditions, each a little beyond its Bragg condition, give the best result.",
             ImageQualityWarning,
             stacklevel=3,
         )

@@ -45,9 +45,9 @@ MIN_THICKNESS_ERROR = 0.08
 THICKNESS_ERROR_OF_ONE_LINE = 0.7
 MIN_COVERAGE = 0.5  # fraction of the detected curves, below which a result warns
 TWIN_WARNING = (
-    "The notes fit the crystal and its twin about the zone axis alike, so that the indices of "
-    "vectors and planes may be the twin's. A reflection from a second zone decides, and so do "
-    "indices with the signs of the Kikuchi pattern."
+    "The acquisition parameters fit the crystal and its twin about the zone axis alike, so that "
+    "the indices of vectors and planes may be the twin's. A reflection from a second zone decides, "
+    "and so do indices with the signs of the Kikuchi pattern."
 )
 
 
@@ -122,8 +122,8 @@ def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
         )
     if orientations.n_reflections < 2:
         message = (
-            "The lines have no Burgers vectors: these need images under at least two reflections, "
-            "each with its pattern, or with its g and g_azimuth."
+            "The lines have no Burgers vectors: these need two-beam images under at least two "
+            "reflections, each with its pattern, or with its g and g_azimuth."
         )
         if orientations.n_reflections == 1:
             message += " Directions and planes assume that the zone axis is at the middle tilt."

@@ -342,7 +342,7 @@ def _describe_doubt(fit: AxisFit) -> str:
 
 def _describe_reading(reading: readings.Reading) -> str:
     return (
-        f"The noted directions do not fit the parallax of the images. They fit if {reading.cause}, "
-        f"and were corrected for that, with {holder_argument(reading.notes)}. Directions "
-        "count clockwise from the right of the image."
+        f"The given directions do not fit the parallax of the images. They fit if {reading.cause}, "
+        f"and were corrected for that, with {holder_argument(reading.notes)}. Directions count "
+        "clockwise from the right of the image."
     )

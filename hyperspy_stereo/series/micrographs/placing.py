@@ -107,7 +107,8 @@ def _compare_senses(as_noted: Attempt, anticlockwise: Attempt) -> Attempt:
         return anticlockwise
     remark = (
         f"The traced lines explain {as_noted.coverage:.0%} of the lines in the images, and "
-        f"{anticlockwise.coverage:.0%} if the noted directions are mirrored. The notes are kept. "
-        "Check that holder_axis and g_azimuth count clockwise from the right of the image."
+        f"{anticlockwise.coverage:.0%} if the given directions are mirrored. The given directions "
+        "are kept. Check that holder_axis and g_azimuth count clockwise from the right of the "
+        "image."
     )
     return as_noted._replace(directions=as_noted.directions.with_remark(remark))

@@ -76,18 +76,18 @@ def warn_of_findings(network: DislocationNetwork) -> None:
     if fraction > MAX_QUIET_FRACTION:
         messages.append(
             f"{fraction:.0%} of the traced length looks like curtains, fringes or particles, and "
-            f"is set aside. Some may remain, and true lines among them may be lost. {HOW_TO_SEE}"
+            f"is excluded. Some may remain, and true lines among them may be lost. {HOW_TO_SEE}"
         )
     if Kind.SEAM in measure_set_aside(network):
         messages.append(
-            "Some rows or columns are a line at the same place in all images. They are taken for "
-            f"seams of the camera, and are set aside. {HOW_TO_SEE}"
+            "Some rows or columns look like a line at the same position in all images. They are "
+            f"taken for seams of the camera, and are excluded. {HOW_TO_SEE}"
         )
     if n_beyond := np.count_nonzero(line_roles(network) == Role.OTHER_GRAIN):
         messages.append(
-            f"A boundary crosses the field. The grain with more lines is taken for that of your "
-            f"reflections, and the {n_beyond} lines in or beyond the boundary get no vector. To "
-            "choose the grain, and for its density, give its outline as roi."
+            "A boundary crosses the field of view. The grain with more lines is taken for that of "
+            f"your reflections, and the {n_beyond} lines in or beyond the boundary get no vector. "
+            "To choose the grain, and for its density, give its outline as roi."
         )
     for message in messages:
         warnings.warn(message, ImageQualityWarning, stacklevel=4)

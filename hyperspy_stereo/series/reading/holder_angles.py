@@ -65,8 +65,8 @@ def complete_holder_angles(
         hints.append("All files state the same tilt, so the stage seems not to have been read out.")
     if is_assumed.any():
         hints.append(
-            f"Files and notes have no β for {list_images(names, is_assumed)}, so it is taken as 0, "
-            f"as in a single-tilt holder. {ASK_FOR_BETA}"
+            f"The files and the acquisition table have no β for {list_images(names, is_assumed)}, "
+            f"so it is taken as 0, as in a single-tilt holder. {ASK_FOR_BETA}"
         )
     elif (angles[:, 1] == 0).all() and (stated[:, 1] == 0).all():
         hints.append(f"All files state a β of 0, as of a single-tilt holder. {ASK_FOR_BETA}")

@@ -70,7 +70,7 @@ class IndexedPatterns:
             f"<IndexedPatterns of {indexing.recorded.reflectors.crystal.name}: g for "
             f"{indexing.notes.has_g.sum()} of {len(self)} images, holder's rod along "
             f"{indexing.notes.holder_axis % 180:.0f}° ± {indexing.axis_sigma:.0f}°"
-            f"{', doubtful' if indexing.doubts else ''}>"
+            f"{', uncertain' if indexing.doubts else ''}>"
         )
 
     @property
@@ -167,7 +167,7 @@ def index_patterns(
 
     Parameters
     ----------
-    patterns : list of Signal2D, array, path or None; or a folder or a table of notes
+    patterns : list of Signal2D, array, path or None; or a folder or an acquisition table
         The pattern of each image of a series, with spots or discs. One pattern may stand for
         several images along its Kikuchi band. A table also gives the defaults of the other
         arguments.
@@ -275,8 +275,9 @@ def _warn_of_other_spots(shown: PatternIndexing, used: PatternIndexing) -> None:
     ]
     if moved:
         warnings.warn(
-            f"Under the mode of the images, g is another spot in {', '.join(moved)} than the "
-            "figure of the patterns has shown. Give index_patterns the mode, and check the figure.",
+            f"The imaging mode changes which spot is taken for g in {', '.join(moved)}, so the "
+            "figure of index_patterns() marked another spot. Call index_patterns() again with "
+            "mode=, and check its figure.",
             CalibrationWarning,
             stacklevel=3,
         )

@@ -33,7 +33,10 @@ MAX_PIXEL_NM = 200.0
 MIN_PLAUSIBLE_FIELD_NM = 60.0
 MAX_PLAUSIBLE_PIXEL_NM = 12.0
 MAX_FIELD_RATIO = 5.0  # between an image and the median of its series
-CHECK_UNIT = "Check the unit of the pixel size; the column 'pixel size' of the notes replaces it."
+CHECK_UNIT = (
+    "Check the unit of the pixel size; the column 'pixel size' of the acquisition table replaces "
+    "it."
+)
 N_EXTENT_SAMPLES = 256  # along each side of an image
 
 
@@ -70,10 +73,10 @@ def _warn_of_coarse_detection(signal: Signal2D, pixel_size: float, roi: Any) -> 
     binning = sides.max() / MAX_VIEW_SIDE_PX
     if binning > 1 and binning * pixel_size > MAX_HARMLESS_BINNED_NM:
         warnings.warn(
-            f"The field spans {sides[0]:.0f} x {sides[1]:.0f} pixels, and is binned to "
+            f"The field of view spans {sides[0]:.0f} x {sides[1]:.0f} pixels, and is binned to "
             f"{MAX_VIEW_SIDE_PX} on a side to detect its lines, so that narrow lines may be lost. "
-            "To keep them, choose a part of the first image with "
-            "roi=hs.roi.RectangularROI(left, top, right, bottom).",
+            "To keep them, choose a part of the first image with roi=hs.roi.RectangularROI(left, "
+            "top, right, bottom).",
             ImageQualityWarning,
             stacklevel=6,
         )
@@ -101,8 +104,8 @@ def warn_of_unusual_sizes(
     fields = sizes * [max(axis.size for axis in image_axes(signal)) for signal in signals]
     doubts = {
         "is unusually coarse for dislocations": sizes > MAX_PLAUSIBLE_PIXEL_NM,
-        "makes the field narrower than a foil is thick": fields < MIN_PLAUSIBLE_FIELD_NM,
-        "gives another field than the other images have": (
+        "makes the field of view narrower than a foil is thick": fields < MIN_PLAUSIBLE_FIELD_NM,
+        "gives another field of view than the other images have": (
             np.abs(np.log(fields / np.median(fields))) > np.log(MAX_FIELD_RATIO)
         ),
     }

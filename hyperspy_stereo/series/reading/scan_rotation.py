@@ -59,7 +59,7 @@ def find_image_rotations(
     if sense is None:
         message += (
             "The images do not tell in which sense, so it is not undone. In the column 'image "
-            f"rotation' of the notes, give {COLUMNS['image rotation'].contents}."
+            f"rotation' of the acquisition table, give {COLUMNS['image rotation'].contents}."
         )
     elif sense == 0:
         message += "The images match best as they are, so they seem to have been rotated back."

@@ -130,16 +130,16 @@ def warn_of_setup(members: Sequence[Member], setup: Setup) -> None:
         if setup.contradicts(index):
             messages.append(
                 f"{member.name} has a scan rotation of {setup.own_rotations[index]:.0f}° by "
-                f"itself, and {members[0].name} of {setup.own_rotations[0]:.0f}°. Their lines do "
-                "not confirm that difference, so the scans are joined with rotations of "
+                f"itself, and {members[0].name} has one of {setup.own_rotations[0]:.0f}°. Their "
+                "lines do not confirm that difference, so the scans are joined with rotations of "
                 f"{rotations[index]:.0f}° and {rotations[0]:.0f}°. If you know both rotations, "
                 "give them by calibrate_rotation()."
             )
         elif setup.offsets[index] and not (camera.is_given and setup.cameras[0].is_given):
             messages.append(
                 f"{member.name} has a scan rotation of {rotations[index]:.0f}°, which it keeps, "
-                f"and {members[0].name} of {rotations[0]:.0f}°. If neither the rotation nor the "
-                "camera length was changed at the microscope, one value is wrong: give the "
+                f"and {members[0].name} has one of {rotations[0]:.0f}°. If neither the rotation "
+                "nor the camera length was changed at the microscope, one value is wrong: give the "
                 "true rotation by calibrate_rotation()."
             )
     for message in messages:

@@ -108,7 +108,7 @@ def fit_jointly(
         scans.append(scan)
     lateral = common_lateral(reflections)
     by_texture = TextureFit(scans, mean_faces(scans), NO_FACE)
-    with skip_if_solver_fails("find the faces by their texture"):
+    with skip_if_solver_fails("find the surfaces by their texture"):
         face_images = [member.start.face_images for member in members]
         by_texture = fit_face_texture(scans, by_texture.faces, face_images)
     copies = [

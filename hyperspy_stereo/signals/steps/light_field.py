@@ -84,7 +84,7 @@ def detect_cores(
     if min(views._scan_shape() or shape) < MIN_SCAN_PX or min(shape) < MIN_SCAN_PX:
         raise ValueError(
             f"Lines are found in scans of at least {MIN_SCAN_PX} x {MIN_SCAN_PX} positions; this "
-            "one is smaller. Scan a larger field."
+            "one is smaller. Scan a larger field of view."
         )
     if views.metadata.get_item("Stereo.Detector.along_band") is False:
         warnings.warn(
@@ -93,7 +93,7 @@ def detect_cores(
             CalibrationWarning,
             stacklevel=5,
         )
-    warn_if_denoised(views, "the lines will seem surer than they are")
+    warn_if_denoised(views, "the lines will seem more certain than they are")
     with checks.progress(show_progressbar):
         counts = np.asarray(views._recorded()).reshape(-1, *shape)
     for view in counts:
@@ -263,8 +263,8 @@ def traced_network(
     if quality.is_poor and not cores.n_segments:
         warnings.warn(
             Doubt.POORLY_TRACED.flag(
-                f"Only {quality.recall:.0%} of the visible length is estimated to be found at its "
-                f"depth. {' '.join(causes)}"
+                f"Only {quality.recall:.0%} of the visible length is estimated to be found at the "
+                f"correct depth. {' '.join(causes)}"
             ),
             ImageQualityWarning,
             stacklevel=3,
@@ -274,8 +274,8 @@ def traced_network(
         warnings.warn(
             Doubt.DEPTHS_MIRRORED.flag(
                 "The depths may be mirrored: by their contrast, the lines nearest to the source "
-                "lie at the exit face. Reconstruct with the other defocus_sign, or rotate by 180° "
-                "more."
+                "lie at the exit surface. Reconstruct with the other defocus_sign, or rotate by "
+                "180° more."
             ),
             CalibrationWarning,
             stacklevel=3,

@@ -170,8 +170,8 @@ def _usable_views(
     checks.finite_image(views.images, "the series")
     if (views.images == views.images[:, :1, :1]).all():
         raise ValueError(
-            "Each view of the series has one value in every pixel, and shows nothing: check that "
-            "the right file was loaded."
+            "Each view of the tilt series has one value in every pixel, and shows nothing: check "
+            "that the right file was loaded."
         )
     if polarity == "auto":
         polarity = _polarity(views.images[np.argsort(np.abs(incidence[:, 0]))[:POLARITY_VIEWS]])

@@ -123,7 +123,7 @@ class Microscope:
     pixel_size : float, default 1.0
         Distance between probe positions, nm.
     focus_depth : float, optional
-        Depth of the focus from the entrance face, nm. Default: the foil's mid plane.
+        Depth of the focus from the entrance surface, nm. Default: the foil's mid plane.
     spherical_aberration : float, default 0.0
         Cs in mm. It moves the view of incidence theta by ``-Cs |theta|**2 theta``, as a focus
         nearer by ``Cs |theta|**2`` does; zero in a corrected microscope, as a probe of 60 mrad
@@ -164,7 +164,7 @@ class Microscope:
         bounded(self.source_size, "source_size", "nm", 0.0)
         bounded(self.spherical_aberration, "spherical_aberration", "mm")
         if self.focus_depth is not None:
-            unit = "nm from the entrance face, or None for the mid plane"
+            unit = "nm from the entrance surface, or None for the mid plane"
             bounded(self.focus_depth, "focus_depth", unit)
         wanted = "above 0 electrons per probe position, or inf for no counting noise"
         require(number(self.dose, "dose") > 0, "dose", wanted, self.dose)
@@ -173,7 +173,7 @@ class Microscope:
 
     @classmethod
     def noiseless(cls, **changes: Any) -> Microscope:
-        """Return a microscope without noise, distortion or blur; fields may be given."""
+        """Return a microscope without noise, distortion or blur; other settings may be given."""
         return cls(**{"dose": np.inf, "scan": ScanNoise.none(), "source_size": 0.0, **changes})
 
     @property
@@ -183,7 +183,7 @@ class Microscope:
         return float(1.2398419843 / np.sqrt(self.voltage * (self.voltage + 2 * 510.99895)))
 
     def focus_in(self, thickness: float) -> float:
-        """Depth of the focus from the entrance face of a foil of this thickness, nm."""
+        """Depth of the focus from the entrance surface of a foil of this thickness, nm."""
         return thickness / 2 if self.focus_depth is None else float(self.focus_depth)
 
     def focus_for(self, thickness: float, slope: float) -> float:

@@ -27,8 +27,8 @@ def image_shape(specimen: Specimen, pixel_size: float) -> tuple[int, int]:
     rows, columns = (max(round(side / pixel_size), 0) for side in specimen.size[::-1])
     if min(rows, columns) < 2:
         raise ValueError(
-            f"a field of {specimen.size[0]:g} x {specimen.size[1]:g} nm has {columns} x {rows} "
-            f"pixels of {pixel_size:g} nm: choose a smaller pixel_size."
+            f"a field of view of {specimen.size[0]:g} x {specimen.size[1]:g} nm has {columns} x "
+            f"{rows} pixels of {pixel_size:g} nm: choose a smaller pixel_size."
         )
     return rows, columns
 

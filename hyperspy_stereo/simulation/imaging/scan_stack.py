@@ -257,9 +257,10 @@ def _scan_grid(
     largest = image_shape(specimen, microscope.pixel_size)
     if shape[0] > largest[0] or shape[1] > largest[1]:
         raise ValueError(
-            f"scan_shape {shape} is larger than the specimen's field of {specimen.size[0]:g} x "
-            f"{specimen.size[1]:g} nm: with pixels of {microscope.pixel_size:g} nm the largest is "
-            f"{largest}. Use smaller pixels or a specimen with a larger field."
+            f"scan_shape {shape} is larger than the specimen's field of view of "
+            f"{specimen.size[0]:g} x {specimen.size[1]:g} nm: with pixels of "
+            f"{microscope.pixel_size:g} nm the largest is {largest}. Use smaller pixels or a "
+            "specimen with a larger field of view."
         )
     return microscope, shape
 

@@ -247,8 +247,8 @@ def tilt_views(
         Tilts in degrees, two or more different ones within 60 degrees; the views are ordered from
         the largest to the smallest. A tilt moves what lies deeper than the axis by -sin(tilt) z.
     axis_depth : float, optional
-        Depth of the tilt axis, the plane of zero disparity, from the entrance face, nm. Default:
-        the mid plane. The axis runs through the middle of the field.
+        Depth of the tilt axis, the plane of zero disparity, from the entrance surface, nm. Default:
+        the mid plane. The axis runs through the middle of the field of view.
     azimuth : float, optional
         Direction in the specimen that runs along the rows, degrees. Default: perpendicular to g,
         so that the tilt axis is along g.
@@ -288,7 +288,7 @@ def tilt_views(
     bounded(deviation_error, "deviation_error", "1/nm, an rms", 0.0)
     azimuth = float(kikuchi_azimuth(specimen) if azimuth is None else azimuth)
     rotated = rotated_specimen(specimen, azimuth)
-    unit = "nm from the entrance face, or None for the mid plane"
+    unit = "nm from the entrance surface, or None for the mid plane"
     depth = rotated.thickness / 2 if axis_depth is None else bounded(axis_depth, "axis_depth", unit)
     shape = image_shape(rotated, microscope.pixel_size)
     incidence = np.column_stack([1000.0 * np.deg2rad(tilts), np.zeros(len(tilts))])

@@ -74,7 +74,7 @@ def cut_foil(
             f'network must be a DislocationNetwork, such as load("network.data"); got {network!r}.'
         )
     check_type(foil, FoilOrientation, "foil", 'FoilOrientation("Cu", (0, 1, 1), (2, 0, 0))')
-    width, height = finite(size, "size", "width and height of the field in nm", (2,))
+    width, height = finite(size, "size", "width and height of the field of view in nm", (2,))
     extent = np.array([width, height, number(thickness, "thickness")])
     require((extent > 0).all(), "size and thickness", "above 0 nm", (size, thickness))
     to_foil, vectors = _frame_and_vectors(network, foil)

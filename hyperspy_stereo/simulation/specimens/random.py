@@ -60,7 +60,7 @@ def random_specimen(
     orientation: FoilOrientation | None = None,
     n_boundaries: int | None = None,
 ) -> Specimen:
-    """Draw a physical scene: a foil with dislocations, boundaries and dirt.
+    """Draw a physical scene: a foil with dislocations, boundaries and contamination.
 
     What is not given is drawn from the seed; the same arguments give the same specimen.
 
@@ -73,7 +73,8 @@ def random_specimen(
     size : (float, float), default (512.0, 512.0)
         Width and height of the field of view, nm, at least 20.
     thickness : float, optional
-        Of the foil at the middle of the field, nm; drawn from 80 to 300 by default.
+        Thickness of the foil at the middle of the field of view, nm; drawn from 80 to 300 by
+        default.
     n_lines : int, optional
         Number of dislocations; 0 gives a foil without any. Arrangements are never split: one that
         would exceed the number is left out, except for the first of `kinds`. Lines that leave the
@@ -85,7 +86,7 @@ def random_specimen(
     voltage : float, default 200.0
         Accelerating voltage, kV.
     distractors : bool, default True
-        Blobs, contamination and slip traces on the faces. All else is the same without them.
+        Blobs, contamination and slip traces on the surfaces. All else is the same without them.
     orientation : FoilOrientation, optional
         How the crystal lies; a usual two-beam condition is drawn by default. Its crystal counts.
     n_boundaries : int, optional
@@ -277,7 +278,7 @@ def _check(seed, size, thickness, n_lines, voltage, n_boundaries) -> None:
         return plain and bool(np.isfinite(value) and value >= least)
 
     sides = size if isinstance(size, tuple | list | np.ndarray) else ()
-    wanted = "width and height of the field in nm, each 20 or more"
+    wanted = "width and height of the field of view in nm, each 20 or more"
     require(is_whole(seed), "seed", "a whole number, 0 or more", seed)
     require(len(sides) == 2 and all(at_least(side, 20) for side in sides), "size", wanted, size)
     fits = thickness is None or at_least(thickness, 20)

@@ -25,7 +25,7 @@ from hyperspy_stereo.widgets.view3d import rigid
 
 CROP_PX = 96
 CAPTION_PX = 26
-HINT = "Click to overrule this verdict. The third click restores it."
+HINT = "Click to overrule this visibility. The third click restores it."
 # A transparent button covers each crop.
 STYLE = f"""
 .stereo-crop {{ position: relative; overflow: clip; text-align: center; white-space: nowrap; }}

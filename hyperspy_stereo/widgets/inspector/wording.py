@@ -28,8 +28,8 @@ MAX_LISTED_VECTORS = 3
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
 WHY_NO_VECTOR = {
     NONE_FITS: "no candidate for b fits",
-    Role.PARTIAL.label: "it bounds a fault candidate, so it may be a partial",
-    Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is another",
+    Role.PARTIAL.label: "it bounds a possible stacking fault, so it may be a partial",
+    Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is different",
 }
 PAST_TENSE = {
     "cut": "Cut",
@@ -63,7 +63,7 @@ def describe_edit(
     recording = name_recording(after, edit.judged_scan)
     if edit.verdict:
         return f"Marked {line} as {edit.verdict} in {recording}."
-    return f"Restored the measured verdict on {line} in {recording}."
+    return f"Restored the measured visibility of {line} in {recording}."
 
 
 def _describe_match(lines: DislocationNetwork) -> str:
@@ -106,19 +106,19 @@ def describe_remaining(network: DislocationNetwork, line: int) -> str:
         return ""
     vectors = remaining_vectors(network, line)
     if len(vectors) == 0:
-        return "Its verdicts conflict, as those of many true lines do. Check the crops."
+        return "Its visibilities conflict, as those of many true lines do. Check the crops."
     listed = ", ".join(
         unsigned_label(uvw, network.crystal_frame) for uvw in vectors[:MAX_LISTED_VECTORS]
     )
     if len(vectors) > MAX_LISTED_VECTORS:
         listed += f" and {len(vectors) - MAX_LISTED_VECTORS} more"
     if len(vectors) > 1:
-        return f"Verdicts allow {listed}."
+        return f"The visibility allows {listed}."
     verdicts = line_verdicts(network)[line]
     is_faint = (verdicts == Verdict.RESIDUAL) & ~overruled(network)[line]
     if is_faint.any() and Verdict.INVISIBLE not in verdicts:
         recording = name_recording(network, int(is_faint.argmax()))
-        return f"Verdicts allow {listed}, unless {recording} is only weak there."
+        return f"The visibility allows {listed}, unless {recording} is only weak there."
     if np.isnan(vectors_up_to_sign(network, np.flatnonzero(network.line_index == line))).all():
-        return f"Verdicts allow {listed}, but that alone is often wrong."
-    return f"Verdicts allow {listed}."
+        return f"The visibility allows {listed}, but that alone is often wrong."
+    return f"The visibility allows {listed}."

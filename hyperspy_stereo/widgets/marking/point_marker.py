@@ -38,14 +38,14 @@ def mark_points(
     images: Sequence[Signal2D | str | os.PathLike] | str | os.PathLike,
     path: str | os.PathLike | None = None,
 ) -> PointMarker:
-    """Click corresponding points in images that ``reconstruct_series`` cannot place by itself.
+    """Click corresponding points in images that ``reconstruct_series`` cannot register by itself.
 
     Choose an image, and click three or more points both in it and in the first image: particles,
-    nodes, or the ends of lines. Spread them over the field.
+    nodes, or the ends of lines. Spread them over the field of view.
 
     Parameters
     ----------
-    images : sequence of Signal2D or path; or a folder or a table of notes
+    images : sequence of Signal2D or path; or a folder or an acquisition table
         The images, as ``reconstruct_series`` gets them.
     path : str or Path, optional
         A ``.json`` file that keeps each click, and whose points are shown again. For a folder or a
@@ -206,8 +206,8 @@ class PointMarker(LastingPanel):
             return in_red(problem)
         saved = "" if self._file is None else f", or with their file {escape(self._file.name)}"
         return (
-            f"{n_points} points place {escape(self._names[index])}; the dashed frame is the first "
-            f"image. Reconstruct with <code>points=marker.points</code>{saved}."
+            f"{n_points} points register {escape(self._names[index])}; the dashed frame is the "
+            f"first image. Reconstruct with <code>points=marker.points</code>{saved}."
         )
 
 

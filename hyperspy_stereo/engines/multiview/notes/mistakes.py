@@ -61,15 +61,17 @@ def explain_misfit(notes: Notes, crystal: Crystal, wavelength: float) -> MisfitE
         causes += [of_images] if of_images else []
         listed = " ".join(f"({number}) {cause}" for number, cause in enumerate(causes, 1))
         return MisfitError(
-            "The notes do not fit the holder as it was given. Each of these causes fits, but they "
-            f"give different networks, so find out which is true. {listed} {CONVENTIONS}"
+            "The acquisition parameters do not fit the holder as it was given. Each of these "
+            f"causes fits, but they give different networks, so find out which is true. {listed} "
+            f"{CONVENTIONS}"
         )
     if of_images:
         return MisfitError(of_images, blames_one_image=True)
     return MisfitError(
-        f"The notes of {', '.join(notes.names)} fit no single crystal of {crystal.name}, and no "
-        "one image can be blamed. Check holder_axis, that directions are not counted "
-        f"anticlockwise, the order of the images, and that all show one grain. {CONVENTIONS}"
+        f"The acquisition parameters of {', '.join(notes.names)} fit no single crystal of "
+        f"{crystal.name}, and no single image is the cause. Check holder_axis, that directions are "
+        "not counted anticlockwise, the order of the images, and that all show one grain. "
+        f"{CONVENTIONS}"
     )
 
 
@@ -88,8 +90,9 @@ def _explain_by_images(
     ]
     names = " or of ".join(notes.names[index] for index in suspects)
     return (
-        f"The notes of {names} do not fit those of the other images. {' '.join(expectations)} "
-        "Check g, zone_axis, g_azimuth and holder_angles there, or leave the image out."
+        f"The acquisition parameters of {names} do not fit those of the other images. "
+        f"{' '.join(expectations)} Check g, zone_axis, g_azimuth and holder_angles there, or leave "
+        "the image out."
     )
 
 
@@ -169,6 +172,6 @@ def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, fit
     return (
         f"At ({alpha:.4g}°, {beta:.4g}°), {name} should have the nearest reflection of the kind "
         f"{plane_label(notes.g[index], crystal.hexagonal)} at an azimuth of "
-        f"{expected_azimuth:.0f}° (noted: {notes.g_azimuth[index] % 360:.0f}°), "
+        f"{expected_azimuth:.0f}° (given: {notes.g_azimuth[index] % 360:.0f}°), "
         f"{off_bragg[nearest]:.1f}° from its Bragg condition{of_zone}."
     )

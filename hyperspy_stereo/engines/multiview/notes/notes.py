@@ -82,7 +82,9 @@ class Notes:
         entries = {key: one_per_image(value, key, len(names)) for key, value in given.items()}
         if missing := list_missing(names, g, g_azimuth, holder_angles, needs_arrows):
             wanted = "; and ".join(missing)
-            raise ValueError(f"The notes of the images are incomplete. Give {wanted}.")
+            raise ValueError(
+                f"The acquisition parameters of the images are incomplete. Give {wanted}."
+            )
         holder = _checked_holder(holder_axis)
         reflections = np.zeros((len(names), 3), int)
         zones = np.zeros((len(names), 3))

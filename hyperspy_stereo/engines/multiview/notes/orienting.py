@@ -287,8 +287,8 @@ def _check_holder(
             "holder's sense is reversed, and the network mirrored: "
             f"{mistakes.holder_argument(notes, -1, -1)}. Or every arrow is reversed, as by a "
             "rotation of 180° between pattern and image. Or every g has the wrong sign. Changing "
-            "any one silences this warning, and proves nothing: see 'The mirror image and the "
-            "sign of g' in the manual.",
+            "any one of the three silences this warning, but does not show that it was the cause: "
+            "see 'The mirror image and the sign of g' in the manual.",
             CalibrationWarning,
             stacklevel=3,
         )

@@ -46,7 +46,7 @@ def list_doubts(
     if best.fit.tilt_sigma > MAX_TILT_SIGMA_DEG:
         doubts.append(
             "Several indexings fit the patterns, which hardly fix the crystal's rotation about g. "
-            "Planes and Burgers vectors may be wrong. A further pattern decides, under a "
+            "Planes and Burgers vectors may be wrong. To decide, record a further pattern under a "
             "reflection at a wide angle to the others."
         )
     elif len(solutions) > 1:

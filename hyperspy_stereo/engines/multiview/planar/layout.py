@@ -59,17 +59,17 @@ def lay_out_views(
         for index in unplaced:
             maps[index] = _map_beside(detected.views, maps)
         warnings.warn(
-            f"{', '.join(names[index] for index in unplaced)} cannot be placed among the other "
-            "images. The lines there are kept as seen in that image alone: they get no vector, "
-            f"and count for no density. {PLACEMENT_ADVICE}",
+            f"{', '.join(names[index] for index in unplaced)} cannot be registered to the other "
+            "images. The lines there are kept as seen in that image alone: they get no Burgers "
+            f"vector, and do not count in the density. {PLACEMENT_ADVICE}",
             CalibrationWarning,
             stacklevel=4,
         )
     if unsure:
         warnings.warn(
-            f"The place of {', '.join(names[index] for index in unsure)} rests on few features, "
-            "and a wrong place makes lines seem invisible. Check it in plot_scans(), or click "
-            "three points in mark_points().",
+            f"The registration of {', '.join(names[index] for index in unsure)} rests on few "
+            "features, and a wrong registration makes lines seem invisible. Check it in "
+            "plot_scans(), or click three points in mark_points().",
             AlignmentWarning,
             stacklevel=4,
         )

@@ -86,8 +86,8 @@ def warn_of_foreign_lines(network: LineSet) -> None:
     warnings.warn(
         f"{fraction:.0%} of the length of the lines fits none of the candidate Burgers vectors of "
         f"{frame.name}, which are of the kinds {examples}. The other lines may fit by chance, so "
-        "that their vectors are doubted too. Check the crystal and the indices of each g, and look "
-        "at plot_evidence(): partials and superdislocations can also be the cause.",
+        "that their vectors are uncertain too. Check the crystal and the indices of each g, and "
+        "look at plot_evidence(): partials and superdislocations can also be the cause.",
         CalibrationWarning,
         stacklevel=3,
     )

@@ -67,9 +67,9 @@ def warn_of_threading_lines(network: LineSet) -> None:
     """Say why lines have only their class."""
     if series_entry(network, "are_lines_threading"):
         warnings.warn(
-            "Most lines thread the crystal along its c axis, where the visibility tells the "
-            "vectors of one class apart too rarely. So <a> and <c+a> lines get only their class: "
-            "see class_table().",
+            "Most lines thread the crystal along its c axis, where the invisibility criterion "
+            "rarely tells the vectors of one class apart. So <a> and <c+a> lines get only their "
+            "class: see class_table().",
             ImageQualityWarning,
             stacklevel=3,
         )

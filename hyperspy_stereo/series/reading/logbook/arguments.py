@@ -66,8 +66,8 @@ def warn_of_unused_option(option: str, value: Any, column: str, cells: Sequence[
     if value is not None and others:
         warnings.warn(
             f"{option} is {value}, but holds only for rows without a value. {len(others)} of "
-            f"{len(cells)} rows of the notes have another, such as {others[0]}, which is used. "
-            f"Change or delete their column {column!r}.",
+            f"{len(cells)} rows of the acquisition table have another value, such as {others[0]}, "
+            f"which is used. Change or delete their column {column!r}.",
             CalibrationWarning,
             stacklevel=3,
         )
@@ -134,8 +134,8 @@ def read_pattern_arguments(source: Any) -> dict[str, Any]:
     arguments = list_arguments(rows)
     if "patterns" not in arguments:
         raise ValueError(
-            f"No pattern was found for {source if folder else 'the table'}. In a table of notes, "
-            "give their files in the column 'pattern'."
+            f"No pattern was found for {source if folder else 'the table'}. In an acquisition "
+            "table, give their files in the column 'pattern'."
         )
     if "holder_angles" in arguments:
         arguments["holder_angles"] = [
@@ -155,7 +155,7 @@ def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]
     if isinstance(sources, str | os.PathLike) and not Path(sources).suffix:
         raise FileNotFoundError(
             f"There is no folder {Path(sources).absolute()}. Give the folder of the images, their "
-            "table of notes, or a list of their files."
+            "acquisition table, or a list of their files."
         )
     sources = _split_stack(sources, has_notes=notes is not None)
     if sources is None or isinstance(sources, str | os.PathLike | BaseSignal):

@@ -29,7 +29,7 @@ SUFFIXES = (
     *(".dm4", ".dm3", ".emd", ".emi", ".hspy", ".zspy", ".mrc", ".st", ".mrcs", ".ali", ".prz"),
     *(".tif", ".tiff", ".png", ".bmp", ".jpg", ".jpeg"),
 )
-HOW_TO_USE = "To use it, give it a row in the notes."
+HOW_TO_USE = "To use it, give it a row in the acquisition table."
 
 
 def draft_notes(folder: Path, is_final: bool = False) -> list[NotesRow]:

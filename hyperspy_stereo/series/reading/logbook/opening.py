@@ -113,15 +113,16 @@ def _choose_data_set(signals: list[Any], detector: str | None, mode: str | None)
     elif (default := find_default_detector(images, mode)) is not None:
         warnings.warn(
             f"Of the images {', '.join(sorted(names))} in a file, {name_detector(default)} is "
-            "used. The column 'detector' of the notes chooses another.",
+            "used. The column 'detector' of the acquisition table chooses another.",
             ImageQualityWarning,
             stacklevel=3,
         )
         return default
     listed = ", ".join(f"{number}: {name}" for number, name in enumerate(names, 1))
+    not_found = f", not {detector!r}" if detector else ""
     raise ValueError(
         f"{_name_file(images[0])} contains several images ({listed}). Give the name or the number "
-        f"of one in the column 'detector' of the notes{f', not {detector!r}' if detector else ''}."
+        f"of one in the column 'detector' of the acquisition table{not_found}."
     )
 
 
@@ -139,12 +140,12 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
     if mean is None:
         raise ValueError(
             f"{_name_file(stack)} has {count} frames that differ, as in a tilt series. Give each "
-            "frame a row of the notes, with its number in the column 'frame'. In Python, one frame "
-            "is s.inav[0]."
+            "frame a row of the acquisition table, with its number in the column 'frame'. In "
+            "Python, one frame is s.inav[0]."
         )
     warnings.warn(
-        f"The {count} frames of a file are aligned and averaged. The column 'frame' of the notes "
-        "chooses a single one.",
+        f"The {count} frames of a file are aligned and averaged. The column 'frame' of the "
+        "acquisition table chooses a single one.",
         ImageQualityWarning,
         stacklevel=3,
     )

@@ -67,13 +67,16 @@ def pair_patterns(images: Sequence[Recording], patterns: Sequence[Recording]) ->
     ]
     lone = [pattern.path.name for pattern in unused if pattern.path.name not in spare]
     for names, cause in (
-        (spare, "The images of their tilt have another pattern than"),
+        (
+            spare,
+            "The images at the same tilt already have a pattern, so these patterns are not used:",
+        ),
         (lone, "No image has the tilt or the name of the patterns"),
     ):
         if names:
             warnings.warn(
                 f"{cause} {', '.join(names)}. To use them, enter them in the column 'pattern' of "
-                "the notes.",
+                "the acquisition table.",
                 CalibrationWarning,
                 stacklevel=2,
             )

@@ -44,7 +44,7 @@ def read_side_files(stack: Signal2D, path: Path) -> None:
         counts = ", ".join(f"{file.name} has {len(each)}" for file, each in angles.items())
         warnings.warn(
             f"{path.name} has {n_frames} frames, but of the tilt angles {counts}. These angles are "
-            "not used: correct that file, or give each frame a row of the notes.",
+            "not used: correct that file, or give each frame a row of the acquisition table.",
             CalibrationWarning,
             stacklevel=2,
         )
@@ -88,7 +88,7 @@ def choose_frames(stack: Signal2D, name: str) -> list[int]:
     if step > 1:
         warnings.warn(
             f"{name} has {len(tilts)} frames, of which one in {step} is used: small steps of tilt "
-            "add little. The column 'frame' of the notes chooses others.",
+            "add little. The column 'frame' of the acquisition table chooses others.",
             CalibrationWarning,
             stacklevel=2,
         )

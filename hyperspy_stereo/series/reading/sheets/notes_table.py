@@ -143,8 +143,9 @@ def _read_sheet(path: Path) -> NumberedRows:
     titles = [title for title, rows in sheets.items() if _count_headings(rows) > 1]
     if len(titles) > 1:
         _warn(
-            f"{path.name} has notes on the sheets {', '.join(titles)}, and {titles[0]} is used. "
-            "To choose another sheet, save the workbook while that sheet is open."
+            f"{path.name} has acquisition tables on the sheets {', '.join(titles)}, and "
+            f"{titles[0]} is used. To choose another sheet, save the workbook while that sheet is "
+            "open."
         )
     title = titles[0] if titles else max(sheets, key=lambda each: _count_headings(sheets[each]))
     _warn_of_hidden_cells(path, workbook[title]._replace(rows=sheets[title]))

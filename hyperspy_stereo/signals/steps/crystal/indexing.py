@@ -290,8 +290,8 @@ def _what_would_settle(solution: Solution, rival: Fit, hints: Hints) -> str:
         return "The zone axis that you tilted from would settle it: give zone_axis=(u, v, w)."
     if solution.pattern.whole_scan is not None:
         return (
-            "Neither g nor the zone axis tells them apart in this uneven field: crop the scan to a "
-            "thick and uniform part, or tilt by some degrees along the band."
+            "Neither g nor the zone axis tells them apart in this uneven field of view: crop the "
+            "scan to a thick and uniform part, or tilt by some degrees along the band."
         )
     return (
         "Neither g nor the zone axis tells them apart: record a pattern with a shorter camera "

@@ -234,4 +234,4 @@ def _undo_mistake(
         return f"{cause}.", foil_of_matrix(material, setting, g, "scan")
     u, v, w = map(float, typed.zone_axis)
     named = named_setting(material, measured[0], shown_g, typed.g, (u, v, w))
-    return "g or the zone axis is another one.", foil_of_matrix(material, *named, "scan")
+    return "either g or the zone axis differs.", foil_of_matrix(material, *named, "scan")

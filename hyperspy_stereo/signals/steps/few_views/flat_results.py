@@ -17,7 +17,7 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
 
-HARDLY_BETTER = "The depths may be hardly better than those of a flat network"
+HARDLY_BETTER = "The depths may be hardly better than a constant-depth baseline"
 # Flat lines have a third of their length at its depth; this is the estimate of a traced result.
 MIN_ESTIMATED_RECALL = 0.57
 # Of matched lines: the depth that the middle 80 % of the points span, in their median sigmas.
@@ -35,7 +35,7 @@ def warn_if_traced_flat(
         return
     # For a whole scan, the warning of a poor result has named the causes already.
     remedies = [*(causes if n_segments else []), _advise_on_detectors(views, n_segments)]
-    _warn(f"about {recall:.0%} of the visible length is at its depth", " ".join(remedies))
+    _warn(f"about {recall:.0%} of the visible length is at the correct depth", " ".join(remedies))
 
 
 def warn_if_matched_flat(maps: ViewStack, lines: DislocationNetwork) -> None:

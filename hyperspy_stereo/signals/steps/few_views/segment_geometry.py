@@ -259,9 +259,9 @@ def _rearranged(views: ViewStack, order: np.ndarray, rotation: float, source: So
 def _name_new_orders(arrangement: Arrangement) -> list[str]:
     changes = []
     if arrangement.are_sectors_reordered:
-        changes.append("the order of the segments is another")
+        changes.append("the order of the segments is different")
     if arrangement.are_rings_reordered:
-        changes.append("the order of the rings is another")
+        changes.append("the order of the rings is different")
     return changes
 
 

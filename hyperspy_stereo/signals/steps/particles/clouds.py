@@ -74,9 +74,9 @@ def particle_cloud(maps: ViewStack, depth_range):
         taken = float(np.median(match.height) / max(np.median(images[0]), 1e-30))
         if 0.5 < taken <= 1:
             warnings.warn(
-                f"The particles take away {taken:.0%} of the light, two that overlap less than "
-                "twice as much: their depths are wrong. If the images count light from zero, take "
-                "-np.log(images + 1) in their place.",
+                f"The particles take away {taken:.0%} of the intensity, so the contrast of "
+                "overlapping particles does not add up, and their depths are wrong. If the images "
+                "count intensity from zero, use -np.log(images + 1) instead.",
                 ImageQualityWarning,
                 stacklevel=3,
             )

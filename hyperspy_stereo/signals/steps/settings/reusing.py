@@ -49,8 +49,8 @@ def reuse_calibration(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -
     if abs(disc.radius / known.disc.radius - 1) > MAX_RADIUS_ERROR:
         raise ValueError(
             f"The disc has a radius of {disc.radius:.1f} px in this scan, and of "
-            f"{known.disc.radius:.1f} px in the earlier one: the aperture or the camera length is "
-            "another. Calibrate this scan by itself, after set_microscope_parameters(...)."
+            f"{known.disc.radius:.1f} px in the earlier one: the aperture or the camera length "
+            "differs. Calibrate this scan by itself, after set_microscope_parameters(...)."
         )
     energy, angle = (earlier.metadata.get_item(path) for path in (BEAM_ENERGY, CONVERGENCE_ANGLE))
     new_step = step if "step" in microscope.list_missing(scan) else None
