@@ -22,7 +22,8 @@ from hyperspy_stereo.files.writing import (
     replacing_together,
     write_file,
 )
-from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
+from hyperspy_stereo.lines.series.record import series_of
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -217,7 +218,7 @@ def replacing_results(out: Path) -> AbstractContextManager[Path]:
 def write_files(result: Result, out: Path, interactive_page: bool) -> None:
     """Write the `JOB_FILES` and `SERIES_FILES` that a result gives to an empty folder."""
     for name in NETWORK_FILES:
-        if not (is_planar(result.network) and name.endswith(".vtp")):
+        if has_depths(result.network) or not name.endswith(".vtp"):
             result.network.save(out / name)
     write_table(result.network.line_table(), out / LINE_TABLE)
     if result.scan is not None:
@@ -233,7 +234,7 @@ def write_files(result: Result, out: Path, interactive_page: bool) -> None:
             save_figure(refocused_figure(result), out / "refocused.png")
         if result.network.match is not None:
             save_figure(_match_figure(result.network.match), out / "match.png")
-        if interactive_page and not is_planar(result.network):
+        if interactive_page and has_depths(result.network):
             result.network.plot(show=False).save_html(out / PAGE)
         if result.network.series is not None:
             _write_series_files(result.network, out)
@@ -241,16 +242,15 @@ def write_files(result: Result, out: Path, interactive_page: bool) -> None:
 
 def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     save_figure(network.plot_scans(), out / SCANS_FIGURE)
-    assert network.series is not None
-    prediction = network.series.prediction
+    prediction = series_of(network).prediction
     is_checked = prediction is None or any(map(math.isfinite, prediction.distances))
-    if is_checked and not is_planar(network):
+    if is_checked and has_depths(network):
         save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
     write_table(network.contrast_table(), out / "contrast.csv")
     if network.crystal_frame is None:  # no image has a known g
         return
     write_table(network.class_table(), out / "classes.csv")
-    if not is_planar(network):
+    if has_depths(network):
         write_table(network.slip_table(), out / "slip_systems.csv")
         write_table(network.junction_table(), out / "junctions.csv")
         write_table(network.dislocation_table(), out / "dislocations.csv")
@@ -332,7 +332,7 @@ def print_result(result: Result) -> None:
         basis = f"{found.n_inliers} features" if found.n_inliers else "by the lines"
         print_row("align", f"{basis}, residual {found.residual:.2f} px")
     text = f"{network.n_lines} lines, {network.total_length:.0f} {network.units} in all"
-    if network.n_lines and not is_planar(network):
+    if network.n_lines and has_depths(network):
         text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"
     print_row("found", text)
     for name, value in summary_figures(network):
@@ -340,7 +340,7 @@ def print_result(result: Result) -> None:
             print_row("density", f"{name.removeprefix('density ')}: {value}")
         elif name.startswith("small loops"):
             print_row("loops", f"{name}: {value}")
-        elif name == "classes" or (name == "depths" and is_planar(network)):
+        elif name == "classes" or (name == "depths" and not has_depths(network)):
             print_row(name, value)
         elif name == "without a depth":
             print_row(
@@ -365,7 +365,7 @@ def print_result(result: Result) -> None:
             print_row("prediction", describe_prediction(network.series.prediction))
         if network.crystal_frame is None:
             return
-        if not is_planar(network):
+        if has_depths(network):
             print_row("junctions", _describe_junctions(network))
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")
     if network.match is not None or network.series is not None:

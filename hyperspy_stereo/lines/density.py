@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
@@ -50,7 +50,8 @@ def network_density(network: LineSet, is_chosen: np.ndarray | None = None) -> tu
 def density_of_all_lines(network: LineSet) -> tuple[float, float, float]:
     """See `DislocationNetwork.density_of_all_lines`."""
     visible = visible_fraction_of(network)
-    if visible is None or not is_of_scans(network) or series_entry(network, "why_no_interval"):
+    is_withheld = bool(SeriesMetadata(network).why_no_interval)
+    if visible is None or is_withheld or not has_measured_volume(network):
         return np.nan, np.nan, np.nan
     record = series_record(network)
     if "length_error" not in record:
@@ -71,8 +72,8 @@ def sampling_error(network: LineSet) -> float:
     return _density_with_errors(network)[1]
 
 
-def is_of_scans(network: LineSet) -> bool:
-    """Return whether lines were traced in the light field of one scan, or fitted to a series."""
+def has_measured_volume(network: LineSet) -> bool:
+    """Return whether the faces of the foil were located, as in a light field or a series."""
     is_combined = "Reflections" in network.provenance.get("Stereo", {})
     return thickness_by_network(network) is not None and not is_combined
 
@@ -170,7 +171,7 @@ def thickness_by_network(network: LineSet) -> tuple[float, float] | None:
 
 def has_fitted_faces(network: LineSet) -> bool:
     """Return whether a series has recorded its thickness, which those of version 0.5 have not."""
-    return series_entry(network, "thickness_nm") is not None
+    return SeriesMetadata(network).thickness_nm is not None
 
 
 def _thickness_of_series(network: LineSet) -> tuple[float, float] | None:

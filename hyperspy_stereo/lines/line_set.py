@@ -28,7 +28,7 @@ from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, set_labels
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth, require_depths
+from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.records.doubts import Doubt, doubt_of
@@ -313,7 +313,7 @@ class LineSet(Calibrated, WithProvenance):
     @property
     def depth_extent(self) -> float:
         """Depth that the middle 99 % of the points span, in :attr:`units`; NaN if empty."""
-        if len(self.points) == 0 or is_planar(self):
+        if len(self.points) == 0 or not has_depths(self):
             return float("nan")
         low, high = np.quantile(self.points[:, 2], [0.005, 0.995])
         return float(high - low)
@@ -382,7 +382,7 @@ class LineSet(Calibrated, WithProvenance):
 
         if (known := self._foil_thickness or measured_thickness(self)) is not None:
             return known[0]
-        if is_planar(self):
+        if not has_depths(self):
             return np.nan
         surfaces = reliable_surfaces(self)
         return occupied_thickness(self.points[:, 2]) if surfaces is None else surfaces.thickness
@@ -633,7 +633,7 @@ class LineSet(Calibrated, WithProvenance):
         table.insert(0, "line", self.line_index)
         table["sigma"], table["confidence"] = self.sigma, self.confidence
         table.loc[lacks_depth(self), ["z", "sigma"]] = np.nan
-        if self.crystal_frame is not None and self.units in METRES and not is_planar(self):
+        if self.crystal_frame is not None and self.units in METRES and has_depths(self):
             in_nm = table[["x", "y", "z"]].to_numpy() * METRES[self.units] / METRES["nm"]
             table[["u", "v", "w"]] = in_nm @ np.linalg.inv(self.crystal_frame.cell)
         if self.view_geometry.is_rotated_scan:

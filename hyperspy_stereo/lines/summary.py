@@ -12,7 +12,7 @@ from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     has_fitted_faces,
     has_fitted_thickness,
-    is_of_scans,
+    has_measured_volume,
     sampling_error,
     searched_volume,
     shows_thickness,
@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.answers import list_answers, list_classes
-from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths
 from hyperspy_stereo.lines.series.findings import (
     PLURALS,
     Kind,
@@ -33,7 +33,8 @@ from hyperspy_stereo.lines.series.findings import (
     list_sheets,
     measure_set_aside,
 )
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection
 from hyperspy_stereo.lines.series.nodes import (
     find_crossings,
@@ -43,7 +44,13 @@ from hyperspy_stereo.lines.series.nodes import (
 )
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
+    is_by_geometry,
+    series_of,
+    series_record,
+)
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
@@ -98,7 +105,7 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
     units = network.units
     if network.n_lines == 0:
         return [("lines", "0 (see rejected)")]
-    if is_planar(network):
+    if not has_depths(network):
         return _planar_figures(network)
     low, high = network.points[:, 2].min(), network.points[:, 2].max()
     figures = [
@@ -193,7 +200,7 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     figures = [
         _describe_images(network),
         _describe_reflections(network),
-        ("depths", f"none, as the images have no tilts. {series_entry(network, 'depth_advice')}"),
+        ("depths", f"none, as the images have no tilts. {SeriesMetadata(network).depth_advice}"),
         ("lines", f"{network.n_lines}"),
         ("length in the image", format_length(network.total_length, network.units)),
         *_unplaced_figures(network),
@@ -236,7 +243,7 @@ def _depthless_figures(network: LineSet) -> list[tuple[str, str]]:
     if (is_depthless := find_depthless_lines(network)).any():
         length = format_length(network.line_lengths[is_depthless].sum(), network.units)
         text = f"{is_depthless.sum()} of the lines, with {length} in the image; not shown in 3D"
-    elif length_px := series_entry(network, "length_without_depth_px"):
+    elif length_px := SeriesMetadata(network).length_without_depth_px:
         length = format_length(length_px * network.pixel_size, network.units)
         text = f"up to {length} per image are left out; lines_without_depth=True includes them"
     else:
@@ -266,9 +273,9 @@ def _finding_figures(network: LineSet) -> list[tuple[str, str]]:
 
 
 def _describe_images(network: LineSet) -> tuple[str, str]:
-    modes = Counter(series_entry(network, "mode"))
+    modes = Counter(SeriesMetadata(network).mode)
     images = ", ".join(f"{count} {mode}" for mode, count in modes.items())
-    if len(left_out := series_entry(network, "left_out", ())):
+    if len(left_out := SeriesMetadata(network).left_out):
         images += f"; left out: {', '.join(left_out)}"
     return "images", images
 
@@ -284,10 +291,10 @@ def _describe_thickness(network: LineSet) -> str:
 
 def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:
     """Return what is to be said of the lines that the reflections of scans hide."""
-    if not is_of_scans(network):
+    if not has_measured_volume(network):
         return []
     estimate, low, high = network.density_of_all_lines
-    if reason := series_entry(network, "why_no_interval"):
+    if reason := SeriesMetadata(network).why_no_interval:
         return [("density of all lines", f"withheld, as {reason}")]
     if not np.isfinite(estimate):
         return [("density omits", "invisible lines (g·b = 0), often a third to a half of all")]
@@ -296,7 +303,7 @@ def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:
     assumption = f"if {visible:.0%} of them show, and the others have g·b = 0"
     if visible == 1:
         assumption = "as the reflections show every Burgers vector"
-    if found := series_record(network).get("found_fraction"):
+    if found := SeriesMetadata(network).found_fraction:
         assumption = f"if {found:.0%} of their length is found"
     figures = [("density of all lines (90 % interval)", f"{text}, {assumption}")]
     if network.series is not None:
@@ -362,8 +369,7 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
 
 def were_junctions_sought(network: LineSet) -> bool:
     """Return whether a series could find junctions; a geometry needs vectors for that."""
-    assert network.series is not None
-    n_directions = int(np.linalg.matrix_rank(network.series.reflections))
+    n_directions = int(np.linalg.matrix_rank(series_of(network).reflections))
     return n_directions >= 2 or not is_by_geometry(network)
 
 

@@ -10,7 +10,7 @@ import pandas as pd
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.findings import Kind, Role, line_roles, list_sheets
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.partials import find_bounding_lines
 from hyperspy_stereo.lines.series.record import is_by_geometry
 
@@ -38,8 +38,10 @@ def tabulate_faults(network: LineSet) -> pd.DataFrame:
             "fitted, and these lines come from elsewhere. For a small area, give refine=False."
         )
     frame, step = network.crystal_frame, network.view_geometry.scan_step
-    given_pixel = network.series.steps[0] / series_entry(network, "binning")[0]
-    working_pixel = series_entry(network, "working_pixel_nm") / given_pixel
+    metadata = SeriesMetadata(network)
+    assert metadata.binning is not None and metadata.working_pixel_nm is not None
+    given_pixel = network.series.steps[0] / metadata.binning[0]
+    working_pixel = metadata.working_pixel_nm / given_pixel
     is_partial = line_roles(network) == Role.PARTIAL
     lines = network.split_by_line(network.points_in_scan)
     rows = []

@@ -17,7 +17,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import measure_diameters
 from hyperspy_stereo.lines.record.labels import add_label_column
-from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths
 from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
@@ -147,7 +147,7 @@ def line_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
 
     rows, geometry = [], network.view_geometry
     diameters, diameter_errors = measure_diameters(network)
-    glides = {} if is_planar(network) else judge_points(network, frame)
+    glides = judge_points(network, frame) if has_depths(network) else {}
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row = describe_path(network, path, frame, glides)
         points = network.points[path]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
@@ -53,7 +53,7 @@ def describe_handedness(network: LineSet) -> str:
     prediction = None if network.series is None else network.series.prediction
     if prediction is not None and prediction.passed is False:
         return "are not known: the check by prediction failed"
-    if is_planar(network):
+    if not has_depths(network):
         return "are not known: the images have no tilts"
     record = series_record(network)
     if record.get("open"):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -19,16 +19,18 @@ NO_DEPTH = "no depth"
 LENGTH_PER_PROJECTED = 4 / np.pi  # for lines that run in all directions alike
 
 
-def is_planar(network: LineSet) -> bool:
-    """Return whether a network comes from images without tilts."""
-    return series_entry(network, "depth_advice") is not None
+def has_depths(network: LineSet) -> bool:
+    """Return whether any depths were measured; images without tilts give none."""
+    return SeriesMetadata(network).depth_advice is None
 
 
 def lacks_depth(network: LineSet) -> np.ndarray:
     """Return which points (N,) have no measured depth."""
+    if not has_depths(network):
+        return np.ones(len(network.points), bool)
     series = network.series
-    if series is None or series._lacks_depth is None or is_planar(network):
-        return np.full(len(network.points), is_planar(network))
+    if series is None or series._lacks_depth is None:
+        return np.zeros(len(network.points), bool)
     return series._lacks_depth.astype(bool)
 
 
@@ -39,9 +41,9 @@ def find_depthless_lines(network: LineSet) -> np.ndarray:
 
 def require_depths(network: LineSet, wanted: str) -> None:
     """Refuse what is `wanted` of a planar series, and say what would give it."""
-    if is_planar(network):
+    if not has_depths(network):
         raise ValueError(
             f"{wanted} needs depths, and these lines have none. "
-            f"{series_entry(network, 'depth_advice')} Without depths, see class_table(), "
+            f"{SeriesMetadata(network).depth_advice} Without depths, see class_table(), "
             "evidence_table() and plot_scans()."
         )

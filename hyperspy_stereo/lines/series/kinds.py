@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
-from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -69,11 +69,6 @@ KINDS = {
 }
 
 
-def series_entry(network: LineSet, name: str, default: Any = None) -> Any:
-    """Return one entry of ``metadata.Stereo.Series``, without the cost of copying the record."""
-    return stereo_entry(network, "Series", name, default=default)
-
-
 def kind_of(network: LineSet) -> RecordingKind:
     """Return the kind of a network's recordings; a single scan or a pair has that of scans."""
-    return KINDS[series_entry(network, "kind", "scans")]
+    return KINDS[SeriesMetadata(network).kind]

@@ -7,7 +7,8 @@ from contextlib import contextmanager
 from itertools import compress
 from typing import TYPE_CHECKING
 
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -26,7 +27,7 @@ def list_images(names: Sequence[str], is_meant: Iterable[bool]) -> str:
 
 def image_number(network: LineSet, index: int) -> int:
     """Return the number in the name of a result's image; it stays if other images are left out."""
-    given_indices = series_entry(network, "image_indices")
+    given_indices = SeriesMetadata(network).image_indices
     return int(index if given_indices is None else given_indices[index]) + 1
 
 

@@ -8,7 +8,7 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import MAX_INDEX_ERROR, vectors_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 
@@ -21,7 +21,7 @@ GOOD_ENOUGH = 0.9  # of the lines that the best reflection decides, for a more c
 def advise_reflection(network: LineSet) -> str:
     """Return a phrase that names the reflection to record next; "" if none would decide a line."""
     series, frame = network.series, network.crystal_frame
-    reachable = np.reshape(series_entry(network, "reachable_g", []), (-1, 3))
+    reachable = np.reshape(SeriesMetadata(network).reachable_g, (-1, 3))
     if series is None or frame is None or len(reachable) == 0:
         return ""
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
@@ -30,7 +30,7 @@ def advise_reflection(network: LineSet) -> str:
     distances = np.minimum(cdist(series.candidates, uvw), cdist(series.candidates, -uvw))
     probability = series.probability[undecided] @ (distances < MAX_INDEX_ERROR)
     shows = np.abs(reachable @ uvw.T) > MIN_VISIBLE_G_DOT_B
-    counts = count_decided(probability, shows, series_entry(network, "min_probability"))
+    counts = count_decided(probability, shows, SeriesMetadata(network).min_probability)
     chosen = np.argmax(counts >= GOOD_ENOUGH * counts.max())
     if round(counts[chosen]) == 0:
         return ""

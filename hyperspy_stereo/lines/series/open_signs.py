@@ -8,8 +8,9 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.lines.series.depthless import is_planar
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.depthless import has_depths
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import is_by_geometry
 
 if TYPE_CHECKING:
@@ -27,10 +28,10 @@ def min_signed_probability(network: LineSet, min_probability: float | None = Non
     It is infinite while the mirror image or the sign of g is open. `min_probability` is that of
     ±b, by default as it is recorded.
     """
-    if len(series_entry(network, "open", ())) or is_planar(network):
+    if len(SeriesMetadata(network).open) or not has_depths(network):
         return np.inf
     if min_probability is None:
-        min_probability = series_entry(network, "min_probability", 0.0)
+        min_probability = SeriesMetadata(network).min_probability
     return max(min_probability, MIN_SIGNED_PROBABILITY if is_by_geometry(network) else 0.0)
 
 
@@ -51,7 +52,7 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
     of_opposite = signed @ is_opposite
     of_either_sign = np.where(signed >= of_opposite, signed + of_opposite, 0)
     probability = of_either_sign.max(axis=1)
-    is_probable = (probability >= series_entry(network, "min_probability")) & (probability > 0)
+    is_probable = (probability >= SeriesMetadata(network).min_probability) & (probability > 0)
     is_open = is_probable & np.isnan(network.burgers[points, 0])
     vectors[is_open] = series.candidates[of_either_sign[is_open].argmax(axis=1)]
     return vectors

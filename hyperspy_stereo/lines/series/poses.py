@@ -11,7 +11,8 @@ import numpy as np
 
 from hyperspy_stereo.geometry.affine import invert_affine
 from hyperspy_stereo.lines.series.depthless import lacks_depth
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -24,7 +25,7 @@ def scan_poses(network: LineSet) -> np.ndarray | None:
 
     None if they are not known, or no longer hold, as after the angle has been rescaled.
     """
-    recorded = series_entry(network, "poses")
+    recorded = SeriesMetadata(network).poses
     if recorded is None or network.series is None:
         return None
     poses = np.reshape(recorded, (-1, 3, 4))
@@ -38,10 +39,9 @@ def stored_part(network: LineSet) -> tuple[tuple[int, int], np.ndarray] | None:
 
     None unless a series has binned or cropped that recording, so that its pixels are others.
     """
-    if series_entry(network, "binning") is None or (poses := scan_poses(network)) is None:
+    if SeriesMetadata(network).binning is None or (poses := scan_poses(network)) is None:
         return None
-    assert network.series is not None
-    rows, columns = network.series.shapes[0]
+    rows, columns = series_of(network).shapes[0]
     return (rows, columns), invert_affine(poses[0][:2, [0, 1, 3]])
 
 
@@ -50,22 +50,22 @@ def positions_in_scans(network: LineSet, points: np.ndarray) -> np.ndarray:
 
     Without poses, the positions that the series has stored for its own points are continued.
     """
-    assert network.series is not None
+    series = series_of(network)
     if (poses := scan_poses(network)) is not None:
         return np.stack([moved_points(pose, points)[:, :2] for pose in poses], axis=1)
-    n_points, n_scans, _ = network.series.positions.shape
+    n_points, n_scans, _ = series.positions.shape
     design = np.column_stack([network.points_in_scan, np.ones(n_points)])
-    affine = np.linalg.lstsq(design, network.series.positions.reshape(n_points, 2 * n_scans))[0]
+    affine = np.linalg.lstsq(design, series.positions.reshape(n_points, 2 * n_scans))[0]
     return moved_points(affine.T, points).reshape(-1, n_scans, 2)
 
 
 def measure_offsets(network: LineSet) -> np.ndarray:
     """Return the px (N, S, 2) by which the images show lines without depths beside their poses."""
-    assert network.series is not None
-    offsets = np.zeros(network.series.positions.shape)
+    series = series_of(network)
+    offsets = np.zeros(series.positions.shape)
     if (is_meant := lacks_depth(network)).any():
         expected = positions_in_scans(network, network.points_in_scan[is_meant])
-        offsets[is_meant] = network.series.positions[is_meant] - expected
+        offsets[is_meant] = series.positions[is_meant] - expected
     return offsets
 
 

@@ -12,9 +12,10 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.findings import Finding, finding_arrays, findings_from_arrays
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     prediction_arrays,
@@ -223,11 +224,12 @@ def _with_prefix(arrays: dict[str, np.ndarray], prefix: str) -> dict[str, np.nda
     return {name.removeprefix(prefix): arrays[name] for name in arrays if name.startswith(prefix)}
 
 
-def series_of(network: LineSet, method: str) -> Series:
+def series_of(network: LineSet, method: str = "") -> Series:
     """Return the series of a network, or say that a `method` needs one."""
     if network.series is None:
+        step = f"{method}()" if method else "This step"
         raise ValueError(
-            f"{method}() needs the lines of several scans or images, as "
+            f"{step} needs the lines of several scans or images, as "
             "reconstruct_series([a, b, c], crystal) returns them. For other lines, call "
             "line_table() and plot_overlay()."
         )
@@ -241,12 +243,12 @@ def series_record(network: LineSet) -> dict[str, Any]:
 
 def is_by_geometry(network: LineSet) -> bool:
     """Return whether a series has its lines from their parallax, without a model of contrast."""
-    return series_entry(network, "courses") == "geometry"
+    return SeriesMetadata(network).courses == "geometry"
 
 
 def step_units(network: LineSet) -> str:
     """Return the unit of the ``steps`` of a series: "nm", or "px" for images without a scale."""
-    return "px" if is_planar(network) and network.units == "px" else "nm"
+    return "nm" if has_depths(network) or network.units != "px" else "px"
 
 
 def recording_noun(network: LineSet) -> str:
@@ -259,9 +261,10 @@ def fitted_pixel_size(network: LineSet) -> float:
 
     The errors of the lines scale with it. It exceeds ``pixel_size`` if images were binned.
     """
-    if network.series is None:
+    binning = SeriesMetadata(network).binning
+    if network.series is None or binning is None:
         return network.pixel_size
-    return network.pixel_size * series_entry(network, "binning", [1])[0]
+    return network.pixel_size * binning[0]
 
 
 def depths_to_show(network: LineSet) -> tuple[np.ndarray, str]:
@@ -272,7 +275,7 @@ def depths_to_show(network: LineSet) -> tuple[np.ndarray, str]:
     depths = network.points[:, 2]
     if not is_by_geometry(network) or network.n_lines == 0:
         return depths, "depth z"
-    depths = depths - network.points[:, :2] @ series_entry(network, "foil_slope", (0, 0))
+    depths = depths - network.points[:, :2] @ SeriesMetadata(network).foil_slope
     return depths - np.median(depths), "depth in the foil"
 
 
@@ -292,9 +295,8 @@ def first_image(network: LineSet) -> np.ndarray | None:
 
 def reflection_labels(network: LineSet) -> list[str]:
     """Return the g of each recording of a series, such as (1-11), or `UNKNOWN_G`."""
-    assert network.series is not None
     hexagonal = network.crystal_frame is not None and network.crystal_frame.hexagonal
-    reflections = network.series.reflections.tolist()
+    reflections = series_of(network).reflections.tolist()
     return [plane_label(hkl, hexagonal) if any(hkl) else UNKNOWN_G for hkl in reflections]
 
 
@@ -312,7 +314,9 @@ def scan_names(network: LineSet) -> list[str]:
     """Return the reflection of each scan, with the number of the scan if another has it too."""
     labels = reflection_labels(network)
     noun = recording_noun(network)
-    indices = series_entry(network, "image_indices", range(len(labels)))
+    indices = SeriesMetadata(network).image_indices
+    if indices is None:
+        indices = range(len(labels))
     return [
         g if labels.count(g) == 1 and g != UNKNOWN_G else f"{g} {noun} {index + 1}"
         for index, g in zip(indices, labels, strict=True)

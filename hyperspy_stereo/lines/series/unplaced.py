@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import is_in_each_field
 
 if TYPE_CHECKING:
@@ -19,14 +19,16 @@ if TYPE_CHECKING:
 
 def find_placed_images(network: LineSet) -> np.ndarray:
     """Return which recordings (S,) of a series are placed on each other."""
+    if (is_placed := SeriesMetadata(network).is_placed) is not None:
+        return np.array(is_placed, bool)
     n_recordings = 0 if network.series is None else len(network.series.steps)
-    return np.array(series_entry(network, "is_placed", [True] * n_recordings), bool)
+    return np.ones(n_recordings, bool)
 
 
 def name_unplaced_images(network: LineSet) -> list[str]:
     """Return the names of the images that are not placed."""
-    unplaced = np.flatnonzero(~find_placed_images(network))
-    return [series_entry(network, "names")[index] for index in unplaced]
+    unplaced = np.flatnonzero(~find_placed_images(network)).tolist()
+    return [SeriesMetadata(network).names[index] for index in unplaced]
 
 
 def find_unplaced_lines(network: LineSet) -> np.ndarray:

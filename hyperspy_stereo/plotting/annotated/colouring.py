@@ -19,7 +19,7 @@ from matplotlib.transforms import offset_copy
 
 from hyperspy_stereo.crystallography.metallurgy.character import measure_character
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers, list_classes
-from hyperspy_stereo.lines.series.depthless import NO_DEPTH, is_planar, lacks_depth, require_depths
+from hyperspy_stereo.lines.series.depthless import NO_DEPTH, has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import depths_to_show
 from hyperspy_stereo.plotting.annotated.palette import RARE_COLOURS, colour_of_vector
@@ -58,7 +58,7 @@ class Colouring:
 
 def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
     """Return the colouring for a `colour` of `DislocationNetwork.plot_overlay`."""
-    if colour == "depth" and is_planar(network):
+    if colour == "depth" and not has_depths(network):
         colour = choose_colour(network)
     if colour == "class":
         return _by_class(network)
@@ -94,9 +94,9 @@ def choose_colour(network: DislocationNetwork) -> str:
     n_classed = len(classes) if len(set(classes)) > 1 else 0
     n_sets = sum(0 < len(answer.vectors) <= MAX_SET_SIZE for answer in answers)
     n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
-    if n_classed > MIN_GAIN * (n_sets if is_planar(network) else n_vectors):
+    if n_classed > MIN_GAIN * (n_vectors if has_depths(network) else n_sets):
         return "class"
-    if is_planar(network) and n_sets > n_vectors:
+    if not has_depths(network) and n_sets > n_vectors:
         return "vectors"
     return "burgers" if n_vectors else OKABE_ITO["orange"]
 

@@ -18,7 +18,7 @@ from matplotlib.transforms import Affine2D, Bbox, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.record import (
     UNKNOWN_G,
     first_image,
@@ -87,7 +87,7 @@ def plot_overlay(
         facecolor=arrow_colours,
         path_effects=[withStroke(linewidth=2 * scale**2, foreground="white")],
     )
-    arrows.set_visible(not is_planar(network))  # only a signed vector needs a sense
+    arrows.set_visible(has_depths(network))  # only a signed vector needs a sense
     arrows.set_linewidth(scale * ARROW_EDGE_PT)
     if has_scale:
         assert colouring.scale is not None

@@ -16,7 +16,7 @@ from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystallography.evidence_table.choosing import check_indices
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, labels_of
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.findings import list_set_aside, list_sheets
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
@@ -101,7 +101,7 @@ def plot_scans(
         draw_findings(ax, findings, of_findings, index)
         if lines:
             _draw_lines(ax, paths, colours, is_extinct[:, index])
-        if lines and not is_planar(network):  # only a signed vector needs a sense
+        if lines and has_depths(network):  # only a signed vector needs a sense
             numbered_paths = [paths[line] for line in numbered]
             arrows = sense_arrows(ax, numbered_paths, 0.7 * rcParams["font.size"])
             arrows.set_facecolor([colours[line][0] for line in numbered])

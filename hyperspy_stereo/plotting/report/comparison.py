@@ -14,7 +14,7 @@ from matplotlib.figure import Figure
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, series_of
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE_COLOUR, colouring_of
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
@@ -88,14 +88,14 @@ def series_comparison_figure(
 
     The true lines are those of the first scan, as in `comparison_figure`.
     """
-    assert network.series is not None
-    is_crowded = len(network.series.images) > MAX_LARGE_PANELS
+    series = series_of(network)
+    is_crowded = len(series.images) > MAX_LARGE_PANELS
     heights = (2.4 if is_crowded else 4.5, 4.1)  # inches
     figure = new_figure(12.5, sum(heights), layout="constrained")
     rows = figure.add_gridspec(2, 1, height_ratios=heights, hspace=0.04)
     upper = figure.add_subfigure(rows[0])
     lower = figure.add_subfigure(rows[1])
-    for number, ax in enumerate(upper.subplots(1, len(network.series.images))):
+    for number, ax in enumerate(upper.subplots(1, len(series.images))):
         with rc_context({"font.size": SMALL_FONT_PT} if is_crowded else {}):
             draw_scan(ax, network, number, range(network.n_lines))
 
@@ -108,7 +108,7 @@ def series_comparison_figure(
     from_side.set(title="from the side; the truth is grey", box_aspect=1 / 1.1)
 
     plot_agreement(network, check)
-    if network.series.agreement is not None:
+    if series.agreement is not None:
         check.set_title("the check by tilting")
     return figure
 
@@ -117,8 +117,7 @@ def draw_side_view(
     ax: Axes, network: DislocationNetwork, true_lines: Sequence[np.ndarray], line_width: float
 ) -> None:
     """Draw x and the depth of the lines of a series, on top of the true lines in grey."""
-    assert network.series is not None
-    height, width = fitted_pixel_size(network) * network.series.shapes[0]
+    height, width = fitted_pixel_size(network) * series_of(network).shapes[0]
 
     def side_view(line: np.ndarray) -> np.ndarray:
         """Return x and z of the points within the first image."""

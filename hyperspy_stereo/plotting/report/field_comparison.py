@@ -12,7 +12,7 @@ from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
-from hyperspy_stereo.lines.series.record import reflection_labels
+from hyperspy_stereo.lines.series.record import reflection_labels, series_of
 from hyperspy_stereo.lines.series.verdicts import Verdict, line_verdicts
 from hyperspy_stereo.plotting.annotated.lines import g_text
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
@@ -43,14 +43,13 @@ def field_comparison_figure(
     network: DislocationNetwork, pattern: np.ndarray, true_lines: Sequence[np.ndarray]
 ) -> Figure:
     """Show the first image with its `pattern`, the network, some evidence, and the true depths."""
-    assert network.series is not None
     examples = _choose_vanishing(network)
     figure = new_figure(13, 8.4, layout="constrained")
     grid = figure.add_gridspec(2, 2, width_ratios=(5, 8), height_ratios=(5.2, 3.2), hspace=0.05)
     panels = [figure.add_subfigure(grid[cell]) for cell in range(4)]
     recorded, in_3d, evidence, from_side = panels
     titles = (
-        f"One of {len(network.series.images)} simulated micrographs, and its pattern",
+        f"One of {len(series_of(network).images)} simulated micrographs, and its pattern",
         "The network that is found in them",
         "The evidence for its vectors",
         "From the side; the true lines are grey",
@@ -72,9 +71,8 @@ def field_comparison_figure(
 
 def _choose_vanishing(network: DislocationNetwork) -> list[int]:
     """Return lines that vanish in some image, and that no image shows end-on."""
-    assert network.series is not None
     vanishes = (line_verdicts(network) == Verdict.INVISIBLE).any(axis=1)
-    paths = network.split_by_line(network.series.positions)  # each (points, images, 2)
+    paths = network.split_by_line(series_of(network).positions)  # each (points, images, 2)
     extents = [np.ptp(path, axis=0).max(axis=1).min() for path in paths]
     candidates = choose_examples(network, N_CANDIDATES)
     candidates.sort(key=lambda line: (vanishes[line], extents[line]), reverse=True)
@@ -95,8 +93,7 @@ def _draw_network(panel: SubFigure, network: DislocationNetwork) -> None:
 
 def _draw_evidence(panel: SubFigure, network: DislocationNetwork, lines: list[int]) -> None:
     """Draw a row of crops for each line, with a column for each reflection."""
-    assert network.series is not None
-    columns = group_columns(network.series, None)
+    columns = group_columns(series_of(network), None)
     rows = collect_rows(network, lines, columns)
     axes = panel.subplots(len(rows), len(columns), squeeze=False)
     for row, row_axes in zip(rows, axes, strict=True):

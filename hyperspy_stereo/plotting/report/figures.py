@@ -15,7 +15,7 @@ from matplotlib.figure import Figure
 from matplotlib.image import imsave
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
@@ -65,7 +65,7 @@ def micrograph_html(result: Any) -> str:
     """Return the image that a result was found in beside the result on it, as HTML."""
     is_network = hasattr(result, "line_index")
     if getattr(result, "series", None) is not None and result.series.images:
-        if is_planar(result):
+        if not has_depths(result):
             return _captioned(*_series_figure(result))
         caption = f"The first {recording_noun(result)} (left), and the lines on it (right)."
         return _captioned(_first_recording(result), caption)
@@ -150,9 +150,9 @@ def figures_html(result: Any) -> str:
     is_network = hasattr(result, "line_index")
     figures = []
     has_recordings = getattr(result, "series", None) is not None and result.series.images
-    if has_recordings and not is_planar(result):
+    if has_recordings and has_depths(result):
         figures.append(_series_figure(result))
-    if not (is_network and is_planar(result)):
+    if not is_network or has_depths(result):
         figures.append(
             (_histograms(result, is_network), "Distributions of size, depth and its error.")
         )
@@ -279,7 +279,7 @@ def _series_figure(network: Any) -> tuple[Figure, str]:
         f"{kind_of(network).pictures}, under the different reflections. A line has one number in "
         "all, and its vector holds for its arrow."
     )
-    if is_planar(network):
+    if not has_depths(network):
         caption = "The lines of all images, under each reflection. A line has one number in all."
     reflections = network.series.reflections
     n_panels = np.clip(len(np.unique(reflections, axis=0)), 2, MAX_PANELS)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.lines.density import is_of_scans, visible_fraction_of
+from hyperspy_stereo.lines.density import has_measured_volume, visible_fraction_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.records.summaries import html_table
 from hyperspy_stereo.records.warning_classes import warnings_of
@@ -63,11 +63,11 @@ def describe_specimen(result: Any) -> str:
 def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
     """Return the rows of a `summary` that a paper quotes, and the verdict in a few words."""
     values = dict(summary)
-    if DENSITY in values and is_of_scans(network) and visible_fraction_of(network) != 1:
+    if DENSITY in values and has_measured_volume(network) and visible_fraction_of(network) != 1:
         values[DENSITY] += ", without the invisible lines (g·b = 0)"
     rows = [(name, values[name]) for name in KEY_FIGURES if name in values]
 
-    if is_planar(network) and "depths" in values:
+    if not has_depths(network) and "depths" in values:
         rows.append(("depths", values["depths"]))
     outcomes = []
     series = network.series

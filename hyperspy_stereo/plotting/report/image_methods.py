@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.lines.record.signs import describe_handedness
-from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import (
     LOOPS,
     PLURALS,
@@ -77,7 +77,7 @@ def describe_images(network: DislocationNetwork) -> list[str]:
     if reflections := [g for g in dict.fromkeys(record["g"]) if g]:
         images += f" under g = {_listed(reflections)}"
     tilts = "without tilts that give depths"
-    if not is_planar(network):
+    if has_depths(network):
         tilts = f"at tilts of up to {max(record['tilt']):.0f}° from the first image"
     sentences = [f"One area of {record['crystal']} was recorded in {images}, {tilts}."]
     if n_negatives := sum(record.get("is_negative", [])):
@@ -104,7 +104,7 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         )
     if "roi" in record:
         sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
-    if not is_planar(network):
+    if has_depths(network):
         sentences += _describe_orientations(record)
     if reindexed := record.get("reindexed"):
         sentences.append(
@@ -145,7 +145,7 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
     record = series_record(network)
     if "mode" not in record:
         return []
-    if is_planar(network):
+    if not has_depths(network):
         detection = "Dislocations were detected in each image by a U-Net [unet]."
         return [detection, WITHOUT_DEPTHS, *_describe_findings(network)]
     sentences = [
@@ -180,7 +180,7 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
         kinds = "; ".join(PLURALS[kind] for kind in aside)
         sentences.append(f"Lines were set aside if they looked like one of these: {kinds}.")
     if np.isin(line_roles(network), LOOPS).any():
-        sentences.append(FLAT_LOOPS if is_planar(network) else LOOPS_IN_SPACE)
+        sentences.append(LOOPS_IN_SPACE if has_depths(network) else FLAT_LOOPS)
     if list_sheets(network):
         sentences.append(
             "Regions of fringes were outlined as boundaries or as unconfirmed candidates for "
@@ -234,7 +234,7 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     on_signs = open_questions or [
         f"The signs of b and the handedness of the network {describe_handedness(network)}."
     ]
-    if is_planar(network):
+    if not has_depths(network):
         return [
             f"One vector is given, as ±b, from a probability of {record['min_probability']:.0%}.",
             SETS_AND_CLASSES,

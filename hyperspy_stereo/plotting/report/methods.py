@@ -13,7 +13,8 @@ import numpy as np
 
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.plotting.report import image_methods
 from hyperspy_stereo.plotting.report.series_methods import (
@@ -362,7 +363,7 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
 
 def _density(network: Any) -> list[str]:
     """Return sentences on how the lines of scans have given their densities."""
-    if not density.is_of_scans(network):
+    if not density.has_measured_volume(network):
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
     faces = (
@@ -378,7 +379,7 @@ def _density(network: Any) -> list[str]:
         f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "
         "number of lines and of this thickness."
     ]
-    if found := series_entry(network, "found_fraction"):
+    if found := SeriesMetadata(network).found_fraction:
         sentences.append(
             f"The density of all lines assumes that {found:.0%} of their length was found, as in "
             "simulated series whose reflections hide as many Burgers vectors."

@@ -14,7 +14,7 @@ from hyperspy_stereo.crystallography.metallurgy.glide import UNKNOWN
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
@@ -102,7 +102,7 @@ def _compose_page(result: Any) -> str:
     sections = [f"<h2>{name}</h2>\n{html}" for name, html in results.items() if html]
     sections += [FOLDED.format(name=name, html=html) for name, html in details.items() if html]
     sources = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
-    is_in_space = not is_planar(result) if is_network else len(result.incidence) > 1
+    is_in_space = has_depths(result) if is_network else len(result.incidence) > 1
     return PAGE.format(
         title=f"{things} in 3D" if is_in_space else things,
         style=STYLE,
@@ -115,7 +115,7 @@ def _compose_page(result: Any) -> str:
 def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
     """Return the results of a network, and the details that are folded away, by their headings."""
     summary = summary_figures(network)
-    is_in_space = not is_planar(network)
+    is_in_space = has_depths(network)
     overview = scene_html(network) if is_in_space else figures_html(network)
     results = {"Network": micrograph_html(network) + key_figures_html(network, summary) + overview}
     if "classes" in dict(summary) or not is_in_space:
@@ -165,7 +165,7 @@ def _record_sections(result: Any, things: str) -> dict[str, str]:
 def _line_tables(network: Any) -> str:
     """Return the crystallography of the lines and their geometry, in tables that fit the page."""
     table = network.line_table()
-    if is_planar(network):
+    if not has_depths(network):
         table = table.dropna(axis="columns", how="all") if len(table) else table
     numbers = [name for name in ("line", "label") if name in table]
     of_crystal = [name for name in CRYSTAL_COLUMNS if name in table]
@@ -206,12 +206,12 @@ def _series_evidence(network: Any) -> dict[str, str]:
 def _series_tables(network: Any) -> dict[str, str]:
     """Return the further tables that only a series has."""
     sections = {}
-    if network.crystal_frame is not None and not is_planar(network):
+    if network.crystal_frame is not None and has_depths(network):
         junctions = network.junction_table()
         junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
         sections["Whole dislocations"] = _table(network.dislocation_table(), network.units)
         sections["Junctions"] = _table(junctions, network.units)
-    if network.series.is_open is not None and not is_planar(network):
+    if network.series.is_open is not None and has_depths(network):
         sections["Open places"] = _table(network.open_places(), network.units)
     if kind_of(network).oriented_by == "notes":
         sections["Images"] = _table(image_table(network), "nm")

@@ -16,7 +16,7 @@ from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, Po
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -50,7 +50,7 @@ def follow_changed_lines(
     assert series._verdicts is not None and network.image_shape is not None
     posed = PosedImages.of_series(series)
     is_changed = np.isin(network.line_index, lines)
-    if is_planar(network):
+    if not has_depths(network):
         network.points[is_changed, 2] = 0
     points = posed.points_of(network)
     network.sigma[is_changed] = SIGMA_PER_THICKNESS * np.nan_to_num(network.foil_thickness)

@@ -43,6 +43,7 @@ from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import measure_offsets, scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
@@ -77,7 +78,7 @@ class _Stretch(NamedTuple):
 
 def is_by_parallax(network: DislocationNetwork) -> bool:
     """Return whether lines are the matched pairs on which version 0.6 could fall back."""
-    return series_record(network).get("courses") == "parallax"
+    return SeriesMetadata(network).courses == "parallax"
 
 
 def stored_fit_of(network: DislocationNetwork) -> StoredFit:
@@ -135,7 +136,7 @@ def refit_network(
     result = assemble_network(
         network, search.state, stored, segments, series.images, series.agreement, series.prediction
     )
-    before = series_record(network)["explained"]
+    before = SeriesMetadata(network).explained
     result.note(Series=series_record(result) | {"explained_before": before})
     return _hand_on_decisions(network, result, stretches)
 

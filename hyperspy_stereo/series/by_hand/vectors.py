@@ -57,22 +57,23 @@ def find_candidate(network: DislocationNetwork, uvw: ArrayLike | str) -> np.ndar
 
 def with_vector(network: DislocationNetwork, line: int, uvw: np.ndarray) -> DislocationNetwork:
     """Return a network in which a line has a vector by hand; see `apply_conservation`."""
-    assert network.series is not None and network.burgers is not None
+    assert network.burgers is not None
+    series = series_of(network)
     result, is_of_line = network.replaced(), network.line_index == line
     result.burgers = np.where(is_of_line[:, None], uvw, network.burgers)
-    choices = np.where(is_of_line, Choice.HAND, choices_of(network.series)).astype(np.uint8)
-    result.series = replace(network.series, chosen_by=choices)
+    choices = np.where(is_of_line, Choice.HAND, choices_of(series)).astype(np.uint8)
+    result.series = replace(series, chosen_by=choices)
     return result
 
 
 def apply_conservation(network: DislocationNetwork) -> None:
     """Derive anew what follows from the vectors by hand, and mark and warn of contradictions."""
-    assert network.series is not None and network.burgers is not None
-    choices = choices_of(network.series).copy()
+    assert network.burgers is not None
+    choices = choices_of(series_of(network)).copy()
     is_derived = choices == Choice.CONSERVATION
     choices[is_derived] = Choice.FIT
     network.burgers = np.where(is_derived[:, None], np.nan, network.burgers)
-    network.series = replace(network.series, chosen_by=choices if choices.any() else None)
+    network.series = replace(series_of(network), chosen_by=choices if choices.any() else None)
 
     # Where only two lines meet, a third is missing, so that nothing follows.
     junctions = [node for node in find_nodes(network) if node.n_branches > 2]
@@ -96,13 +97,13 @@ def _next_decided(junctions: list[Node], burgers: np.ndarray, choices: np.ndarra
 
 def _balance(network: DislocationNetwork, node: Node, choices: np.ndarray) -> bool:
     """Give the unknown line of a junction its vector; return whether b is then conserved."""
-    assert network.series is not None and network.burgers is not None
+    assert network.burgers is not None
     excess = node.excess(np.nan_to_num(network.burgers))
     unknown = np.flatnonzero(np.isnan(network.burgers[node.points, 0]))
     if len(unknown) == 0:
         return not is_unbalanced(excess)
     is_of_line = network.line_index == network.line_index[node.points[unknown[0]]]
-    for candidate in network.series.candidates:
+    for candidate in series_of(network).candidates:
         if not is_unbalanced(excess + node.senses[unknown[0]] * candidate):
             network.burgers[is_of_line] = candidate
             choices[is_of_line] = Choice.CONSERVATION

@@ -32,7 +32,7 @@ from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_se
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     MIN_DETECTED_RESIDUAL,
@@ -132,9 +132,8 @@ def _read_visibility(network: DislocationNetwork) -> np.ndarray:
 
     Verdicts are unclear where images of one g disagree, so the detector decides there.
     """
-    assert network.series is not None
     verdicts = line_verdicts(network)
-    detected = network.series.visibility
+    detected = series_of(network).visibility
     starts = np.searchsorted(network.line_index, range(network.n_lines))
     n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
     means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
@@ -174,10 +173,10 @@ def _share_among_placed(
     network: DislocationNetwork, posed: PosedImages, is_placed: np.ndarray
 ) -> None:
     """Let the placed images alone decide the area in which lines count for a density."""
-    assert network.series is not None and network.image_shape is not None
+    assert network.image_shape is not None
     placed = replace(posed, images=list(compress(posed.images, is_placed)))
     shared_fraction = placed.as_recordings(network.image_shape).shared_fraction
-    network.series = replace(network.series, shared_fraction=shared_fraction)
+    network.series = replace(series_of(network), shared_fraction=shared_fraction)
 
 
 def _describe_notes(notes: Notes, crystal: Crystal) -> dict[str, Any]:

@@ -25,7 +25,7 @@ from hyperspy_stereo.engines.multiview.preparing import binning_for
 from hyperspy_stereo.engines.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.progress import stages
@@ -101,8 +101,7 @@ def reconstruct_images(
         job = _Job(recorded, attempt, crystal, record, options, bar.begin)
         network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
-    assert network.series is not None
-    warn_if_mispredicted(network.series.prediction, series_record(network)["names"])
+    warn_if_mispredicted(series_of(network).prediction, series_record(network)["names"])
     _warn_of_other_frame(network, record["names"][0])
     _warn_of_new_indices(network, recorded.notes, crystal)
     return network
@@ -126,11 +125,10 @@ def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
 
 
 def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
-    assert network.series is not None
     record = series_record(network)
     label = partial(plane_label, four=crystal.hexagonal)
     images = zip(
-        record["names"], typed.g[record["notes_of"]], network.series.reflections, strict=True
+        record["names"], typed.g[record["notes_of"]], series_of(network).reflections, strict=True
     )
     changes = [
         f"{label(used)} for {label(noted)} in {name}"

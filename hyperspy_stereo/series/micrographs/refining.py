@@ -20,7 +20,7 @@ from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
-from hyperspy_stereo.lines.series.record import is_by_geometry, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.records.doubts import reword
 from hyperspy_stereo.records.warning_classes import WarningLog, set_warnings, warnings_of
 from hyperspy_stereo.runtime.progress import stages
@@ -74,9 +74,8 @@ def refine_region(
             by_contrast.warn_of_kept_geometry(str(error))
             return log.added_to(_keep_lines_in(network, roi), "refine")
 
-    assert refined.series is not None
     by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))
-    warn_if_mispredicted(refined.series.prediction, series_record(refined)["names"])
+    warn_if_mispredicted(series_of(refined).prediction, series_record(refined)["names"])
     if measured is not None:
         measured.set_in(refined)
     refined.note(sources=network.provenance["Stereo"].get("sources", []))
@@ -130,8 +129,8 @@ def _cut_out(
     network: DislocationNetwork, posed: PosedImages, record: dict[str, Any], roi: Any
 ) -> Registration:
     """Return the parts of the images that show a region, under the poses of the whole field."""
-    assert network.series is not None and network.image_shape is not None
-    prediction = network.series.prediction
+    assert network.image_shape is not None
+    prediction = series_of(network).prediction
     orientations = Orientations(
         foils=[image.foil for image in posed.images],
         rotations=np.array([linalg.polar(image.pose[:, :3])[0] for image in posed.images]),

@@ -14,7 +14,7 @@ from hyperspy_stereo.engines.joint_fit.placing import NoOverlapError
 from hyperspy_stereo.engines.joint_fit.result.estimates import warn_if_poor
 from hyperspy_stereo.engines.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
@@ -211,10 +211,9 @@ def _calibrated(
 
 def _judge_network(network: DislocationNetwork, remarks: Remarks) -> None:
     """Warn of a doubtful joint fit; a good one answers the doubts about its single scans."""
-    assert network.series is not None
     remarks.withdraw(Doubt.LINES_REFUTED)  # those lines are now merged and numbered anew
     with remarks.of():
-        warn_if_failed(network.series.agreement)
+        warn_if_failed(series_of(network).agreement)
         is_poor = warn_if_poor(network)
     if not is_poor:
         remarks.withdraw(Doubt.POORLY_TRACED)

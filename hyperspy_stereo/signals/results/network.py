@@ -12,7 +12,7 @@ from hyperspy_stereo.files.paths import path_to_read, path_to_write
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.network_files import SUFFIXES, load_network, save_network
 from hyperspy_stereo.lines.orientation_frames import measured_orientation
-from hyperspy_stereo.lines.series.depthless import is_planar, require_depths
+from hyperspy_stereo.lines.series.depthless import has_depths, require_depths
 from hyperspy_stereo.lines.summary import summary_html
 from hyperspy_stereo.records.warning_classes import (
     WarningLog,
@@ -540,7 +540,7 @@ class DislocationNetwork(LineSet):
         """
         from hyperspy_stereo.plotting.network_scene import plot_network
 
-        if is_planar(self):
+        if not has_depths(self):
             return self.plot_overlay(kwargs.get("ax"), colour)
         return plot_network(self._in_space("plot()"), colour=colour, backend=backend, **kwargs)
 

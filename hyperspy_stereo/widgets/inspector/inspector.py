@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.light_field.by_hand.change import (
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
 from hyperspy_stereo.engines.multiview.planar.following import Follower
-from hyperspy_stereo.lines.series.depthless import find_depthless_lines, is_planar, require_depths
+from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths, require_depths
 from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
@@ -372,7 +372,7 @@ class Inspector(Editor):
         depthless = np.flatnonzero(find_depthless_lines(self.lines))
         is_of_one_image = restored is not None and restored.image != ALL_IMAGES
         is_redrawn = np.isin(list(change.traces), depthless).any()
-        is_concerned = is_planar(lines) or is_redrawn or is_of_one_image
+        is_concerned = not has_depths(lines) or is_redrawn or is_of_one_image
         if is_concerned and (changed := find_new_lines(self.lines, lines)):
             follow_changed_lines(lines, changed, self._scan_index, self._follower)
 
@@ -411,7 +411,7 @@ class Inspector(Editor):
             paths = lines.split_by_line(lines.points_in_scan[:, :2])
             image.add_collection(LineCollection(paths, color=colour, lw=line_scale(lines.n_lines)))
         move_image(image, self._evidence.corner)
-        if self.selected is None or is_planar(self.lines):
+        if self.selected is None or not has_depths(self.lines):
             section.set_axis_off()
         else:
             path = traces[self.selected].points[:, :2] / lines.view_geometry.scan_step

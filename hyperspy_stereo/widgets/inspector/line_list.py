@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -51,7 +51,7 @@ class LineList:
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         unsigned = open_sign_vectors(lines, np.searchsorted(lines.line_index, range(len(paths))))
-        answers = list_answers(lines) if is_planar(lines) else []
+        answers = [] if has_depths(lines) else list_answers(lines)
         row = ROW if g_dot_b is not None and np.isfinite(g_dot_b).any() else ROW_WITHOUT_G_DOT_B
         names = escape(_unbroken(row.format("line", "length", "z", "g·b", "vector")))
         self._header.value = f"{STYLE}<b>{names}</b>"

@@ -13,7 +13,7 @@ from matplotlib import colormaps
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.depthless import is_planar, lacks_depth
+from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import is_in_each_field, recording_noun, series_of
@@ -95,7 +95,7 @@ class Panel:
         self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
         is_series = inspector.lines.series is not None
         list_height = LIST_HEIGHT_PX - is_series * VECTOR_HEIGHT_PX
-        self._has_depths = not is_planar(inspector.lines)
+        self._has_depths = has_depths(inspector.lines)
         list_size = LIST_WIDTH_PX, list_height
         if not self._has_depths:  # the list takes the room of the section and of the scene
             list_size = LIST_WIDTH_PX + SCENE_WIDTH_PX, list_height + round(100 * SECTION_INCH[1])

@@ -13,8 +13,8 @@ from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.record.source_images import SourceImages
-from hyperspy_stereo.lines.series.depthless import is_planar
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.depthless import has_depths
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
@@ -134,7 +134,7 @@ def open_image(lines: DislocationNetwork, index: int) -> tuple[ImageEvidence, Ot
     faces = image.map_faces(posed.faces)
     line_maps = [each.line_map for each in posed.images]
     # Without tilts, the other images cannot say where a drawn line runs.
-    swept = slice(index, index + 1) if is_planar(lines) else slice(0, None)
+    swept = slice(0, None) if has_depths(lines) else slice(index, index + 1)
     known = line_maps[swept], series.reflections[swept], poses[swept] @ to_first
     cores = sweep_cores(*known, index - swept.start, faces, step, corner)
 
@@ -169,7 +169,7 @@ def _frame_of(
         Series={
             "kind": "images",
             "corner": step * evidence.corner,
-            "depth_advice": series_entry(lines, "depth_advice"),
+            "depth_advice": SeriesMetadata(lines).depth_advice,
         },
     )
     return frame

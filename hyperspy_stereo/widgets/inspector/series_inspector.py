@@ -13,7 +13,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import point_at
-from hyperspy_stereo.lines.series.depthless import is_planar, require_depths
+from hyperspy_stereo.lines.series.depthless import has_depths, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import (
@@ -90,7 +90,7 @@ class SeriesInspector(Inspector):
     ) -> None:
         """Check that the images are those of the lines, and go on with a file of corrections."""
         series_images.check_fit(lines)
-        if is_planar(lines):
+        if not has_depths(lines):
             self._why_not_refined = "Without tilts, each correction is judged at once."
         first = series_images.first_of_images(images, lines)
         file, saved = None, Corrections(lines)

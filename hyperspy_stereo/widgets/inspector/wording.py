@@ -10,7 +10,7 @@ from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
 from hyperspy_stereo.engines.light_field.by_hand.change import find_new_lines
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.findings import Role
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
@@ -69,10 +69,10 @@ def describe_edit(
 def _describe_match(lines: DislocationNetwork) -> str:
     if lines.match is not None:
         return f": the fit {describe_explained(lines.match.explained)}"
-    before = series_entry(lines, "explained_before")
+    before = SeriesMetadata(lines).explained_before
     if before is None:
         return ""
-    pairs = zip(before, series_entry(lines, "explained"), strict=True)
+    pairs = zip(before, SeriesMetadata(lines).explained, strict=True)
     changes = [f"{format_explained(old)} → {format_explained(new)}" for old, new in pairs]
     return f". Explained contrast: {', '.join(changes)}"
 
@@ -91,7 +91,7 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
     if series.probability[point].any() or any(entry.marks for entry in row.entries):
         of_class = f", of the class {escape(row.answer.vector_class)}"
         return "b is undecided" + (of_class if row.answer.vector_class else "")
-    if series_entry(network, "courses"):  # also a line that only its parallax has given
+    if SeriesMetadata(network).courses:  # also a line that only its parallax has given
         return "no vector was fitted to it"
     return "not fitted since it was changed"
 

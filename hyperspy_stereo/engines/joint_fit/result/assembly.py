@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.refinement.result import match_of_fit
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.agreement import Agreement
 from hyperspy_stereo.lines.series.prediction import Prediction
-from hyperspy_stereo.lines.series.record import is_in_fields, series_record
+from hyperspy_stereo.lines.series.record import is_in_fields, series_of, series_record
 
 N_SAMPLES = 24  # along each axis of the first scan, by which the shared volume is measured
 
@@ -52,10 +52,9 @@ def assemble_network(
         foils=[scan.vectors.orientation for scan in state.scans],
     )
     network = assemble_segments(template, segments, state.vectors.uvw, recordings, visibility)
-    assert network.series is not None
     matches = tuple(match_of_fit(each.fit, state.vectors.uvw) for each in state.simulations)
     network.series = replace(
-        network.series,
+        series_of(network),
         is_open=stored.find_open_ends(network),
         matches=matches,
         agreement=agreement,

@@ -42,7 +42,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
-from hyperspy_stereo.lines.series.depthless import is_planar
+from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
@@ -303,8 +303,9 @@ def _warn_if_doubtful(network: LineSet, number: int, cores: ScanCores, new: Trac
     if new.confidence.mean() < MIN_PROBABILITY:
         witness = kind_of(network).no_evidence
         fact = f"{witness} a line there (confidence {new.confidence.mean():.2f})"
-        _warn(network, number, fact + ("." if is_planar(network) else ", so its depth is a guess."))
-    elif is_right.mean() < MIN_PROBABILITY and not is_planar(network):
+        consequence = ", so its depth is a guess." if has_depths(network) else "."
+        _warn(network, number, fact + consequence)
+    elif is_right.mean() < MIN_PROBABILITY and has_depths(network):
         sigma = f"{np.median(new.sigma):.0f} {network.units}"
         _warn(network, number, f"The depth is unsure there: sigma is {sigma}.")
     scale = np.array([1, 1, DEPTH_WEIGHT]) / (MEETING_PX * cores.voxel_size)
@@ -326,7 +327,7 @@ def _warn_if_elsewhere(network: LineSet, cores: ScanCores, drawn: Trace, earlier
     if in_image.max() > MEETING_PX * cores.voxel_size:
         fact = "The drawn line takes another path than the one that was deleted: draw it in steps."
         _warn(network, network.n_lines, fact)
-    elif (in_depth > 2 * drawn.sigma).any() and not is_planar(network):
+    elif (in_depth > 2 * drawn.sigma).any() and has_depths(network):
         distance = f"{in_depth.max():.0f} {network.units}"
         fact = f"The drawn line is up to {distance} from the depth of the one that was deleted."
         _warn(network, network.n_lines, fact)
@@ -335,6 +336,6 @@ def _warn_if_elsewhere(network: LineSet, cores: ScanCores, drawn: Trace, earlier
 def _warn(network: LineSet, number: int, fact: str) -> None:
     """Warn about the line of an index, which may be that of the next to be added."""
     label = with_new_labels(labels_of(network), network.n_lines + 1)[number]
-    pane = "crops" if is_planar(network) else "section"
+    pane = "section" if has_depths(network) else "crops"
     message = f"Line {label}: {fact} Look at its {pane}; undo() takes the correction back."
     warnings.warn(message, ImageQualityWarning, stacklevel=6)

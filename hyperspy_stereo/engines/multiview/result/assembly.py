@@ -32,7 +32,8 @@ from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.answers import name_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Finding, Role, line_roles
-from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
@@ -189,7 +190,7 @@ def _find_roles(
     pixel_size: float,
 ) -> np.ndarray:
     """Return the `Role` (L,) of each segment; the `pixel_size` is that of the first image, nm."""
-    working_pixel = series_entry(network, "working_pixel_nm", FITTED_WORKING_PIXEL_NM)
+    working_pixel = SeriesMetadata(network).working_pixel_nm or FITTED_WORKING_PIXEL_NM
     lines = network.split_by_line(network.points_in_scan)
     by_sheets = assign_roles(lines, findings, working_pixel / pixel_size)
     own = np.array([segment.role for segment in segments], np.uint8)
@@ -219,8 +220,8 @@ def judge_on_images(
 
     The `offsets` (N, S, 2) and the `trust` (L, S) are those of their segments.
     """
-    working_pixel = series_entry(network, "working_pixel_nm", FITTED_WORKING_PIXEL_NM)
-    modes = series_entry(network, "mode", ["BF-STEM"] * len(recordings.images))
+    working_pixel = SeriesMetadata(network).working_pixel_nm or FITTED_WORKING_PIXEL_NM
+    modes = SeriesMetadata(network).mode or ["BF-STEM"] * len(recordings.images)
     resampled = Polylines([resample(line / working_pixel) for line in lines])
     points = working_pixel * resampled.points
     stacked = Polylines(lines)
@@ -289,7 +290,7 @@ def _weigh_verdicts(network: LineSet, judgement: Judgement) -> np.ndarray:
     probability = series.probability[np.searchsorted(network.line_index, range(network.n_lines))]
     if frame is None or not is_by_geometry(network):
         return probability
-    if series_entry(network, "are_indices_refuted"):
+    if SeriesMetadata(network).are_indices_refuted:
         return np.zeros_like(probability)
     known = judgement.margins, series.reflections, series.candidates
     if frame.hexagonal:  # the law of the contrast, which is mostly that of cubic metals, errs there

@@ -38,7 +38,7 @@ from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.findings import LOOPS, Finding, line_roles
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, line_verdicts
 from hyperspy_stereo.runtime.threads import in_threads
 
@@ -218,9 +218,8 @@ def make_template(
 
 def drop_unseen_lines(network: AnyLines) -> AnyLines:
     """Return a network without the lines that lack a depth, and have only residual contrast."""
-    assert network.series is not None
     verdicts = line_verdicts(network)
-    detected = network.split_by_line(np.nan_to_num(network.series.visibility))
+    detected = network.split_by_line(np.nan_to_num(series_of(network).visibility))
     clearest = [along_line.sum(axis=0).argmax() for along_line in detected]
     is_seen = np.isin(verdicts, SHOWN).any(axis=1)
     is_seen |= ~np.isin(verdicts[range(network.n_lines), clearest], EXTINCT)
@@ -231,10 +230,9 @@ def drop_unseen_lines(network: AnyLines) -> AnyLines:
 
 def add_prediction(network: LineSet, posed: PosedImages, prediction: Prediction) -> None:
     """Give a network its check, whose positions count from the first pixel of each given image."""
-    assert network.series is not None
     corners = np.array([image.corner for image in posed.images])
-    prediction = regrid_prediction(prediction, corners, network.series.steps)
-    network.series = replace(network.series, prediction=prediction)
+    prediction = regrid_prediction(prediction, corners, series_of(network).steps)
+    network.series = replace(series_of(network), prediction=prediction)
 
 
 def list_named_segments(
@@ -274,9 +272,8 @@ def assemble_on_images(
     visibility = posed.measure_visibility(points, stack_offsets(segments))
     recordings = posed.as_recordings(template.image_shape)
     network = assemble_segments(template, segments, candidates, recordings, visibility, findings)
-    assert network.series is not None
     network.series = replace(
-        network.series,
+        series_of(network),
         is_open=posed.find_open_ends(network),
         prediction=prediction,
         _posed_arrays=posed.to_arrays(),

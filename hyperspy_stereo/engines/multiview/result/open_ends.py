@@ -10,7 +10,7 @@ from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.nodes import can_add_up, find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import is_by_geometry
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
 
 FADING_NM = 15.0  # from a face, within which a line may just have faded
 UNSEEN_NM = 20.0  # from a face, beyond which a line that ends on it must show
@@ -26,9 +26,9 @@ def find_open_ends(
     The points are `clearance` (N,) nm within the nearer face. `masks` tell in which pixels of each
     recording lines were sought.
     """
-    assert network.series is not None and network.burgers is not None
+    assert network.burgers is not None
     is_interior = (clearance > FADING_NM) | _find_prolonged(network, clearance)
-    for positions, mask in zip(network.series.positions.swapaxes(0, 1), masks, strict=True):
+    for positions, mask in zip(series_of(network).positions.swapaxes(0, 1), masks, strict=True):
         last_pixel = np.array(mask.shape[::-1]) - 1
         is_interior &= ((positions > 0) & (positions < last_pixel)).all(axis=1)
         is_interior &= nearest_values(mask, positions)
@@ -49,8 +49,7 @@ def find_open_ends(
 
 def _find_prolonged(network: LineSet, clearance: np.ndarray) -> np.ndarray:
     """Return which points (N,) are ends that reach a face only by a stretch that no scan shows."""
-    assert network.series is not None
-    visibility = network.series.visibility
+    visibility = series_of(network).visibility
     is_unseen = np.fmax.reduce(visibility, axis=1) < MAX_UNSEEN_VISIBILITY
     is_prolonged = np.zeros(len(clearance), bool)
     for line in network.split_by_line(np.arange(len(clearance))):

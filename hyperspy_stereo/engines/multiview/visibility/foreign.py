@@ -11,7 +11,7 @@ from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.engines.multiview.polylines import Polylines
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.verdicts import group_reflections
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
@@ -76,7 +76,7 @@ def find_foreign_lines(misfits: np.ndarray, lengths: np.ndarray) -> ForeignLines
 def warn_of_foreign_lines(network: LineSet) -> None:
     """Name the crystal and the indices as suspects, if many lines fit no candidate."""
     series, frame = network.series, network.crystal_frame
-    fraction = series_entry(network, "foreign_fraction")
+    fraction = SeriesMetadata(network).foreign_fraction
     if not fraction or series is None or frame is None:
         return
     uvw = np.array(list(filter(is_positive, series.candidates)))

@@ -14,7 +14,7 @@ import numpy as np
 from hyperspy_stereo.engines.multiview.polylines import normalise
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
-from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, MIN_VISIBLE_G_DOT_B, SHOWN, Verdict
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
@@ -65,7 +65,7 @@ def pool_classes(
 
 def warn_of_threading_lines(network: LineSet) -> None:
     """Say why lines have only their class."""
-    if series_entry(network, "are_lines_threading"):
+    if SeriesMetadata(network).are_lines_threading:
         warnings.warn(
             "Most lines thread the crystal along its c axis, where the invisibility criterion "
             "rarely tells the vectors of one class apart. So <a> and <c+a> lines get only their "
