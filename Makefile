@@ -16,7 +16,8 @@ ONE_THREAD := OMP_NUM_THREADS=1 NUMBA_NUM_THREADS=1
 # notebook and test process compiles HyperSpy and pyxem again, which takes several seconds.
 unexport PYTHONDONTWRITEBYTECODE
 
-# A whole field from the micrographs of the package: make demo
+# Both examples of the README, with a picture of each: make demo
+# Only the micrographs, with all files of a job: make demo FIELD=1
 # The user's own files: make demo LEFT=a.dm4 RIGHT=b.dm4 ANGLE=8
 #                   or: make demo SCAN=scan.mib VACUUM=vacuum.mib ALPHA=60
 # One simulated scan, with its match and Burgers vectors: make demo REFINE=1
@@ -27,7 +28,8 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(VACUUM),--vacuum "$(VACUUM)") $(if $(ALPHA),--alpha "$(ALPHA)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
-	$(if $(REFINE),--crystal Ni) $(if $(IMAGES),--images) $(if $(SERIES),--series)
+	$(if $(REFINE),--crystal Ni) $(if $(IMAGES),--images) $(if $(SERIES),--series) \
+	$(if $(FIELD),--field)
 
 .PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh lowest newest windows clean
 
@@ -56,7 +58,11 @@ $(READY): $(INSTALLED)
 	touch $@
 
 demo: $(INSTALLED)
+ifeq ($(strip $(DEMO) $(DEVICE)),)
+	@$(PY) -m hyperspy_stereo.command.readme_examples --out demo
+else
 	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--field) $(if $(DEVICE),--device "$(DEVICE)")
+endif
 
 # Before each commit: the first test of every file stands for the others.
 check: style types

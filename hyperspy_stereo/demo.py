@@ -85,18 +85,24 @@ def run_field_demo(options: Mapping[str, str], out: Path) -> None:
         network = reconstruct_jobs(jobs, noted, on_indexed=indexed.append)
 
     with running_clock("Drawing"):
-        from hyperspy_stereo.plotting.report.field_comparison import field_comparison_figure
-        from hyperspy_stereo.signals.loading import load
-
         truth = demo_images.load_field_truth()
-        offset = np.array([0, 0, truth.score(network).offset])  # images leave the zero of z open
-        true_lines = [line + offset for line in truth.lines]
-        pattern = load(table.with_name(demo_images.FIELD_PATTERNS[0])).data
         figures = {
-            "comparison.png": field_comparison_figure(network, pattern, true_lines),
+            "comparison.png": draw_field_beside_truth(network, truth, table.parent),
             PATTERNS_FIGURE: indexed[0].plot(),
         }
     _write_beside_truth(network, truth, figures, out)
+
+
+def draw_field_beside_truth(network: DislocationNetwork, truth: TrueFoil, folder: Path) -> Figure:
+    """Return the picture of the demo's field of view, whose images and patterns are in `folder`."""
+    from hyperspy_stereo.datasets.demo_images import FIELD_PATTERNS
+    from hyperspy_stereo.plotting.report.field_comparison import field_comparison_figure
+    from hyperspy_stereo.signals.loading import load
+
+    offset = np.array([0, 0, truth.score(network).offset])  # images leave the zero of z open
+    true_lines = [line + offset for line in truth.lines]
+    pattern = load(folder / FIELD_PATTERNS[0]).data
+    return field_comparison_figure(network, pattern, true_lines)
 
 
 def run_image_demo(options: Mapping[str, str], out: Path) -> None:
@@ -179,8 +185,8 @@ def _write_beside_truth(
 def _print_score(score: Score, wanted: str) -> None:
     print_row(
         "comparison",
-        f"{score.found:.0%} of {wanted} is found at its depth, {score.right:.0%} of the points are "
-        f"correct; median depth error {score.depth_error:.1f} nm",
+        f"3D recall {score.found:.0%} of {wanted}, precision {score.right:.0%} of the points; "
+        f"median depth error {score.depth_error:.1f} nm",
     )
 
 
@@ -219,7 +225,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     )
     if result.network.match is None:
         sys.stdout.write(
-            "To prove the lines by their contrast and get Burgers vectors:\n"
+            "To confirm the lines by their contrast and get Burgers vectors:\n"
             f"hyperspy-stereo demo --crystal {demo_scan.ORIENTATION.crystal.name}\n"
             "For a whole network from tilted micrographs: hyperspy-stereo demo --field\n"
         )

@@ -43,7 +43,7 @@ def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
 def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys):
     assert demo.main(["--out", str(tmp_path)]) == 0
     printed = capsys.readouterr()
-    assert "found at its depth" in printed.out
+    assert "3D recall" in printed.out
     assert printed.err == ""
     pictures = {"anaglyph", "comparison", "detection", "network", "overlay", "refocused"}
     assert {path.stem for path in tmp_path.glob("*.png")} == pictures

@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar, copy_context
 from itertools import accumulate
 from threading import Event, Thread
-from typing import Any, TypeVar
+from typing import Any, TextIO, TypeVar
 
 from numba.core import event
 from tqdm import tqdm
@@ -32,6 +32,16 @@ _has_clock: ContextVar[bool] = ContextVar("has_clock", default=False)
 _dask_draws = Event()
 
 
+def is_live(stream: TextIO | None) -> bool:
+    """Return whether a stream is a terminal or a notebook; logs and pipes keep every redrawing."""
+    is_terminal = getattr(stream, "isatty", lambda: False)
+    return _is_notebook(stream) or is_terminal()
+
+
+def _is_notebook(stream: TextIO | None) -> bool:
+    return hasattr(stream, "parent_header")
+
+
 class Stages:
     """The bar of a job, which names the stage that is running.
 
@@ -45,6 +55,7 @@ class Stages:
         self._starts = [0.0, *accumulate(durations or [1.0] * len(names))]
         self._has_durations = durations is not None
         self._watch = _watcher.get()
+        self._activities: set[str] = set()  # that the bar has named
         # Notebooks show the standard error in red, as if something had failed.
         self._bar = tqdm(
             total=self._starts[-1],
@@ -72,7 +83,10 @@ class Stages:
     def describe(self, activity: str | None = None) -> None:
         """Name what is going on; by default that is the running stage."""
         activity = activity or self._names[self._stage]
-        self._bar.set_description_str(activity)
+        # A log gets the bar once for each stage, and not twice for each compiled function.
+        is_news = is_live(sys.stdout) or activity not in self._activities
+        self._activities.add(activity)
+        self._bar.set_description_str(activity, refresh=is_news)
         self._tell_watcher(activity)
 
     def _tell_watcher(self, activity: str) -> None:
@@ -116,14 +130,15 @@ def seldom_collecting_garbage() -> Iterator[None]:
 def running_clock(activity: str, show: bool = True) -> Iterator[None]:
     """Name a step that takes long, with its seconds so far, on a line that is erased at its end.
 
-    The clock gives way to any progress bar, and to the clock of an enclosing step.
+    The clock gives way to any progress bar, and to the clock of an enclosing step. It runs only in
+    a terminal or a notebook.
     """
+    # The output of a script may be its result, but notebooks show the standard error in red.
+    stream = sys.stdout if _is_notebook(sys.stdout) else sys.stderr
     if not show or _has_clock.get() or _running.get() is not None:
         with seldom_collecting_garbage():
             yield
         return
-    # The output of a script may be its result, but notebooks show the standard error in red.
-    stream = sys.stdout if hasattr(sys.stdout, "parent_header") else sys.stderr
     start = time.monotonic()
     text = ""
     compiling: list[str] = []  # the library whose function numba compiles, if any
@@ -144,8 +159,9 @@ def running_clock(activity: str, show: bool = True) -> Iterator[None]:
             print(text, end="\r", file=stream, flush=True)
 
     token = _has_clock.set(True)
+    redrawing = _redrawing(draw) if is_live(stream) else nullcontext()
     try:
-        with _redrawing(draw), _watching_compiler(note), seldom_collecting_garbage():
+        with redrawing, _watching_compiler(note), seldom_collecting_garbage():
             yield
     finally:
         _has_clock.reset(token)
@@ -212,7 +228,7 @@ def stages(
     """Show a bar for the stages of some names, which ends with the name of their `result`."""
     job = Stages(names, show, durations)
     token = _running.set(job)
-    redrawing = _redrawing(job._bar.refresh) if show else nullcontext()
+    redrawing = _redrawing(job._bar.refresh) if show and is_live(sys.stdout) else nullcontext()
     try:
         watching = _watching_compiler(lambda name: job.describe(name and COMPILING))
         with watching, redrawing, seldom_collecting_garbage():

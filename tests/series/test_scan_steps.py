@@ -37,6 +37,7 @@ def test_only_a_changed_scan_is_done_again_and_each_keeps_its_warning(n_threads,
 
 def test_the_bar_weighs_its_stages_and_is_redrawn_during_a_step(capsys, monkeypatch):
     monkeypatch.setattr(progress, "REDRAW_SECONDS", 0.01)
+    monkeypatch.setattr(progress, "is_live", lambda _: True)
     with progress.stages(["Short", "Long"], "Done", True, [1, 9]) as job:
         job.begin("Long")
         job.advance(0.5)

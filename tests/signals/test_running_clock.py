@@ -10,7 +10,7 @@ from numba.core import event
 from tqdm import tqdm
 
 from hyperspy_stereo.runtime import progress
-from hyperspy_stereo.runtime.progress import dask_bar, running_clock
+from hyperspy_stereo.runtime.progress import dask_bar, is_live, running_clock, stages
 
 TICK_SECONDS = 0.005
 
@@ -20,6 +20,20 @@ def quick_clock(monkeypatch):
     monkeypatch.setattr(progress, "CLOCK_DELAY_SECONDS", 0)
     monkeypatch.setattr(progress, "REDRAW_SECONDS", TICK_SECONDS)
     monkeypatch.setattr(tqdm, "_instances", set())  # without the open bars of other tests
+
+
+@pytest.fixture(autouse=True)
+def as_in_a_terminal(monkeypatch):
+    monkeypatch.setattr(progress, "is_live", lambda _: True)
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+class Notebook(io.StringIO):
+    parent_header = None
 
 
 def wait_for(condition):
@@ -44,6 +58,29 @@ def test_a_short_or_quiet_step_prints_nothing(delay, show, monkeypatch, capsys):
     with running_clock("Step", show):
         time.sleep(10 * TICK_SECONDS)
     assert capsys.readouterr() == ("", "")
+
+
+@pytest.mark.parametrize(("name", "kind"), [("stderr", Terminal), ("stdout", Notebook)])
+def test_terminals_and_notebooks_show_the_clock(name, kind, monkeypatch):
+    monkeypatch.setattr(progress, "is_live", is_live)
+    monkeypatch.setattr(f"sys.{name}", shown := kind())
+    with running_clock("Step"):
+        wait_for(lambda: "Step ... " in shown.getvalue())
+
+
+def test_a_log_gets_no_clock_and_each_stage_once(monkeypatch, capsys):
+    monkeypatch.setattr(progress, "is_live", is_live)
+    with running_clock("Step"):
+        time.sleep(10 * TICK_SECONDS)
+    assert capsys.readouterr() == ("", "")
+    with stages(["First", "Second"], "Done", True) as job:
+        job.begin("Second")
+        for _ in range(3):
+            job.describe(progress.COMPILING)
+            time.sleep(3 * TICK_SECONDS)
+            job.describe()
+    printed = capsys.readouterr().out
+    assert [printed.count(word) for word in ("First", "Second", "Compiling", "Done")] == [1] * 4
 
 
 def test_an_open_bar_is_redrawn_instead(capsys):
