@@ -1,6 +1,7 @@
 """Sphinx configuration; everything builds offline, and is read offline."""
 
 import os
+import sys
 from pathlib import Path
 
 import mathjax
@@ -8,6 +9,10 @@ from docutils import nodes
 from sphinx import addnodes
 
 from hyperspy_stereo import __version__
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+from generated_tables import insert_tables
 
 project = "hyperspy_stereo"
 author = "The hyperspy_stereo developers"
@@ -74,16 +79,30 @@ def caption_pictures(app, doctree):
             paragraph.replace_self(figure)
 
 
+def generate_tables(app, docname, source):
+    """Fill in the tables that are written from the code."""
+    source[0] = insert_tables(source[0])
+
+
+def describe_page(env, page, current_page):
+    """Return the name and title of a page, and its subpages if the reader is among them."""
+    subpages = [name for name in env.toctree_includes.get(page, []) if not name.startswith("api/")]
+    if current_page not in (page, *subpages):
+        subpages = []
+    return page, env.titles[page].astext(), [(name, env.titles[name].astext()) for name in subpages]
+
+
 def list_pages(app, pagename, templatename, context, doctree):
     """Give the sidebar its pages; Sphinx would walk the entries of the whole API for each page."""
     parts = app.env.tocs[app.config.root_doc].findall(addnodes.toctree)
     context["parts_of_manual"] = [
-        (part["caption"], [(page, app.env.titles[page].astext()) for page in part["includefiles"]])
+        (part["caption"], [describe_page(app.env, page, pagename) for page in part["includefiles"]])
         for part in parts
     ]
 
 
 def setup(app):
     app.connect("html-page-context", list_pages, priority=400)  # before the theme's own
+    app.connect("source-read", generate_tables)
     app.connect("doctree-read", caption_pictures)
     app.connect("env-updated", drop_widget_scripts)

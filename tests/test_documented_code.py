@@ -28,9 +28,16 @@ from hyperspy_stereo.simulation.files import write_dm4, write_mib
 from tests.command.whole_jobs import run_demo_once
 
 ROOT = Path(__file__).resolve().parents[1]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-BEGINNINGS = ("README.md", "getting_started.md")
-AFTER_THE_FIELD = ("metallurgy.md", "inspector.md", "evidence.md", "specimens.md")
+DOCS = ROOT / "docs"
+PAGES = [ROOT / "README.md", *sorted(DOCS.rglob("*.md"))]
+BEGINNINGS = ("README.md", "quick_start.md")
+ON_THE_FILES_OF_THE_FIELD = ("micrographs/reconstruct.md", "micrographs/without_tilts.md")
+AFTER_THE_FIELD = (
+    "micrographs/artefacts.md",
+    "results/burgers_vectors.md",
+    "results/density_and_slip.md",
+    "results/editing.md",
+)
 NETWORKS = {}  # by their calls, which several pages share
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
@@ -39,6 +46,15 @@ BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
 
 def blocks(page: Path, language: str) -> list[str]:
     return [text for kind, text in BLOCK.findall(page.read_text("utf-8")) if kind == language]
+
+
+def name_page(page: Path) -> str:
+    return page.relative_to(DOCS if page.is_relative_to(DOCS) else ROOT).as_posix()
+
+
+def find_block(page: Path, text: str) -> str:
+    (block,) = [block for block in blocks(page, "python") if text in block]
+    return block
 
 
 @pytest.fixture(scope="module")
@@ -58,6 +74,10 @@ def written(scan, tmp_path_factory):
     for name, image in zip("ab", tilted_images(), strict=True):
         write_dm4(folder / f"{name}.dm4", image, 1.0)
     write_dm4(folder / "image.dm4", segment_images()[0], 1.0)
+    for number, image in enumerate(segment_images(), 1):
+        segment = Signal2D(image)
+        segment.axes_manager.signal_axes.set(scale=0.4, units="nm")
+        segment.save(folder / f"segment_{number}.hspy")
     disc = Disc(tuple(scan.disc_centre), scan.disc_radius, 0.5)
     masks = segment_masks(scan.stack.shape[2:], disc, 8, start=45 - scan.scan_rotation)
     for number, mask in enumerate(masks):
@@ -134,18 +154,26 @@ def names(page, request, series_fitted_once, tmp_path, monkeypatch):
     """Enter a folder with the files that a page assumes, and return the names that it assumes."""
     monkeypatch.chdir(tmp_path)
     assumed = {}
-    if page.name in BEGINNINGS:  # the demos draw the reports of the same data
+    name = name_page(page)
+    if name in BEGINNINGS:  # the demos draw the reports of the same data
         request.getfixturevalue("reports_without_figures")
-    elif page.name == "patterns.md":
+    elif name == "micrographs/index_patterns.md":
         write_example_patterns(tmp_path)
-    elif page.name == "series.md":
+    elif name == "scans/several_scans.md":
         datasets.write_example("series")
-    elif page.name in AFTER_THE_FIELD:
-        exec(blocks(ROOT / "docs" / "getting_started.md", "python")[0], assumed)
-    elif page.name not in ("images.md", "without_tilts.md"):  # which write their own files
+    elif name in ON_THE_FILES_OF_THE_FIELD:
+        datasets.write_example("field")
+    elif name in AFTER_THE_FIELD:
+        exec(find_block(DOCS / "quick_start.md", "reconstruct_series("), assumed)
+    else:
         shutil.copytree(request.getfixturevalue("written"), tmp_path, dirs_exist_ok=True)
         request.getfixturevalue("small")
-        if page.name != "files.md":
+        if name == "gallery.md":  # the small files stand in for its examples
+            datasets.write_example("field")
+            monkeypatch.setattr(datasets, "write_example", lambda kind: None)
+        elif name == "reference/formats.md":
+            assumed = {"series": short_tilt_series()}
+        else:
             assumed = copy.deepcopy(request.getfixturevalue("said"))
     return assumed
 
@@ -180,9 +208,7 @@ def said(scan):
         "views": pair,
         "recorded": np.random.default_rng(0).random((256, 256)) < 0.5,
         "movies": list(np.stack([segment_images()] * 2, axis=1)),
-        "series": StereoPair(np.random.default_rng(0).random((5, 64, 64))).set_incidence(
-            [-10, -5, 0, 5, 10], "tilt"
-        ),
+        "series": short_tilt_series(),
         "cloud": ParticleCloud([[9, 9, 0], [25, 20, 3]], radius=[2, 3]),
         "images": segment_images(),
         "ground_truth": masks[0],
@@ -192,6 +218,11 @@ def said(scan):
             LINE + np.array([0, 12, 0]), np.zeros(len(LINE), int), units="nm"
         ),
     }
+
+
+def short_tilt_series():
+    images = np.random.default_rng(0).random((5, 64, 64))
+    return StereoPair(images).set_incidence([-10, -5, 0, 5, 10], "tilt")
 
 
 def interleaved_tilts():
@@ -229,7 +260,7 @@ def test_every_block_is_of_a_language_that_is_run():
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
-@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=lambda p: p.name)
+@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=name_page)
 def test_python_blocks_run(page, names):
     import matplotlib.pyplot as plt
 
@@ -297,7 +328,7 @@ def test_the_page_on_files_calibrates_only_what_a_file_lacks(tmp_path):
         hyperspy_stereo.load(tmp_path / "bare.mib"),
         uncalibrated_scan(counts, "", 2.5, 300, 50),
     ]
-    exec(blocks(ROOT / "docs" / "files.md", "python")[1], {"scans": scans})
+    exec(find_block(DOCS / "reference" / "formats.md", "for scan in scans"), {"scans": scans})
     assert [scan.axes_manager[0].scale for scan in scans] == [4.0, 2.5]
     assert [scan.metadata.Acquisition_instrument.TEM.beam_energy for scan in scans] == [200, 300]
 
@@ -307,7 +338,7 @@ def test_an_unknown_example_names_the_known_ones(tmp_path):
         datasets.write_example("tomogram", tmp_path)
 
 
-@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=lambda p: p.name)
+@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=name_page)
 def test_pictures_in_3d_end_their_block(page):
     """A notebook shows a view only if it is the last value of a cell."""
     for text in blocks(page, "python"):

@@ -49,9 +49,9 @@ def smaller(words: list[str]) -> list[str]:
 
 
 def test_all_pages_with_commands_are_tested_here():
-    pages = {page.name for page in DOCS.glob("*.md") if commands(page)}
-    assert pages == {"index.md", "command_line.md", "training.md", "contributing.md"}
-    assert [page.name for page in DOCS.glob("*.md") if blocks(page, "json")] == ["training.md"]
+    pages = {page.name for page in DOCS.rglob("*.md") if commands(page)}
+    assert pages == {"index.md", "batches.md", "training.md", "contributing.md"}
+    assert [page.name for page in DOCS.rglob("*.md") if blocks(page, "json")] == ["training.md"]
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_the_installation_finds_all_it_needs():
 
 @pytest.mark.usefixtures("jobs_without_figures")
 def test_jobs_and_batches(tmp_path, monkeypatch):
-    page = DOCS / "command_line.md"
+    page = DOCS / "other" / "batches.md"
     monkeypatch.chdir(tmp_path)
     counts = load_demo_scan()[0].data[50:90, 40:80]
     write_mib("scan.mib", counts, counts.shape[:2])
@@ -102,7 +102,7 @@ def test_jobs_and_batches(tmp_path, monkeypatch):
 
 
 def test_longer_training(tmp_path, monkeypatch):
-    page = DOCS / "training.md"
+    page = DOCS / "other" / "training.md"
     monkeypatch.chdir(tmp_path)
     pair = stereo_pair()
     masks = pair.detect_dislocations().mask()

@@ -9,7 +9,7 @@ from hyperspy_stereo import StereoPair
 from hyperspy_stereo.datasets import example_4dstem, example_atoms, example_tilt_series
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
 
-PAGE = Path(__file__).resolve().parents[1] / "docs" / "metadata.md"
+PAGE = Path(__file__).resolve().parents[1] / "docs" / "reference" / "metadata.md"
 WHOLE = {
     "weights",
     "Alignment",

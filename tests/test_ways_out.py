@@ -7,9 +7,11 @@ import pytest
 
 from hyperspy_stereo import ParticleCloud, StereoPair
 
+FORMATS_PAGE = Path(__file__).parents[1] / "docs" / "reference" / "formats.md"
+
 
 def documented_etspy_input(series):
-    page = (Path(__file__).parents[1] / "docs" / "pairs.md").read_text(encoding="utf-8")
+    page = FORMATS_PAGE.read_text(encoding="utf-8")
     names = {"series": series}
     exec(page.split("## To ETSpy and back")[1].split("```")[1].removeprefix("python"), names)
     return names["images"], names["tilts"]

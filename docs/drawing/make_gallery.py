@@ -16,16 +16,8 @@ matplotlib.use("agg")
 
 import matplotlib.pyplot as plt
 import numpy as np
-from make_live_pictures import calibrated_scan
 from PIL import Image
 
-from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.simulation.particles import (
-    Interaction,
-    equilibrium,
-    particle_views,
-    segment_incidence,
-)
 from hyperspy_stereo.widgets.view3d import View3D
 
 DOCS = Path(__file__).resolve().parents[1]
@@ -52,17 +44,8 @@ def picture_of(value: object) -> Image.Image:
     return Image.open(buffer).convert("RGB")
 
 
-def segments() -> np.ndarray:
-    """Images of a suspension in ice through four segments."""
-    law = Interaction(depth=2.5, gap=1.0, width=0.4)
-    points = equilibrium(np.full(130, 2.4), (102.4, 102.4), 120.0, law, 60, 8)
-    made = particle_views(points, 2.4, segment_incidence(3.0), (256, 256), noise=0.15, seed=8)
-    return made.images
-
-
 def main() -> None:
-    names = {"s": calibrated_scan(), "images": segments()}
-    load_demo_scan()[0].save("nickel.hspy")
+    names: dict = {}
     value = None
     for code, image in PART.findall((DOCS / "gallery.md").read_text("utf-8")):
         if code:

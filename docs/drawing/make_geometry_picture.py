@@ -15,7 +15,7 @@ from hyperspy_stereo.plotting.style import EYES
 TARGET = Path(__file__).parents[1] / "pictures" / "geometry.png"
 (LEFT, RIGHT), INK, PALE = EYES, "#222222", "#e8eaee"
 SLOPE = 0.34  # of the rays of the two views, ten times what a microscope has
-FOCUS, DEPTH, TOP, BOTTOM = 0.0, 0.55, -1.0, 1.0
+FOCUS, DEPTH, TOP, BOTTOM = -1.0, 0.45, -0.25, 0.85
 
 
 def main() -> None:
@@ -37,24 +37,25 @@ def _foil(ax) -> None:
     """The convergent probe in the foil, with the rays that two detectors see."""
     ax.add_patch(Rectangle((-1.9, TOP), 3.8, BOTTOM - TOP, fc=PALE, ec="#9aa3b2", lw=1))
     depth = np.array([-1.75, 1.75])
-    cone = np.array([[-0.5, -1], [0.5, -1], [-0.5, 1], [0.5, 1]]) * 1.75
-    ax.add_patch(Polygon([*cone[:2], (0, 0)], fc="#bfc6d1", alpha=0.5, lw=0))
-    ax.add_patch(Polygon([*cone[2:], (0, 0)], fc="#bfc6d1", alpha=0.5, lw=0))
+    for end in depth:
+        half_width = 0.5 * (end - FOCUS)
+        cone = [(-half_width, end), (half_width, end), (0, FOCUS)]
+        ax.add_patch(Polygon(cone, fc="#bfc6d1", alpha=0.5, lw=0))
     for slope, colour in ((SLOPE, LEFT), (-SLOPE, RIGHT)):
-        ax.plot(slope * depth, depth, color=colour, lw=2.5)
-        ax.add_patch(_arrow((slope * 1.55, 1.55), (slope * 1.8, 1.8), colour))
+        ax.plot(slope * (depth - FOCUS), depth, color=colour, lw=2.5)
+        ax.add_patch(_arrow((slope * (1.55 - FOCUS), 1.55), (slope * (1.8 - FOCUS), 1.8), colour))
     ax.plot([-1.9, 1.9], [FOCUS, FOCUS], "--", color="#6b7280", lw=1)
     ax.text(1.86, FOCUS - 0.07, r"focus $z_f$", ha="right", va="bottom", fontsize=10)
     ax.plot(0, DEPTH, "o", color=INK, ms=9, zorder=5)
-    ax.text(-0.3, DEPTH + 0.18, "line", ha="right", va="center", fontsize=10)
+    ax.text(0, DEPTH + 0.22, "line", ha="center", va="center", fontsize=10)
     ax.add_patch(_arrow((1.25, FOCUS), (1.25, DEPTH), INK, "<|-|>"))
-    ax.text(1.33, 0.5 * (FOCUS + DEPTH), "$z$", va="center", fontsize=12)
-    reach = SLOPE * DEPTH
+    ax.text(1.33, TOP - 0.1, "$z$", va="bottom", fontsize=12)
+    reach = SLOPE * (DEPTH - FOCUS)
     ax.plot([-reach, reach], [DEPTH, DEPTH], color=INK, lw=1)
     ax.text(0, -1.83, "probe", ha="center", fontsize=10)
     angle = np.linspace(-np.arctan(SLOPE), np.arctan(SLOPE), 30)
-    ax.plot(1.35 * np.sin(angle), 1.35 * np.cos(angle), color=INK, lw=1)
-    ax.text(0, 1.45, r"$\varphi$", ha="center", fontsize=12)
+    ax.plot(2.35 * np.sin(angle), FOCUS + 2.35 * np.cos(angle), color=INK, lw=1)
+    ax.text(0, 1.55, r"$\varphi$", ha="center", fontsize=12)
     ax.text(-1.83, TOP + 0.08, "foil", va="top", fontsize=10, color="#4b5563")
     ax.set_xlim(-2, 2)
     ax.set_ylim(1.95, -1.95)

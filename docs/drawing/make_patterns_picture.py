@@ -1,4 +1,4 @@
-"""Draw the indexed patterns of patterns.md: python -m docs.make_patterns_picture"""
+"""Draw the indexed patterns of the manual: python -m docs.drawing.make_patterns_picture"""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
