@@ -1,4 +1,4 @@
-"""The tutorial on micrographs as it comes, run as a whole in a served JupyterLab, and its network turned."""
+"""The tutorial on micrographs, run as a whole in a served JupyterLab, and its network turned."""
 
 import pytest
 from headless_chromium import difference, first_coloured, saturation, settled, wait_for
