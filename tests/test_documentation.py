@@ -76,8 +76,8 @@ TUNED = "after tuning on"
 class Cell:
     """Figures of the detailed results, by the beginning of their row and by their column.
 
-    Several beginnings stand for the range over all rows that begin so, in the first table that
-    has such a row. `positions` chooses among the figures of the cell.
+    One beginning stands for the first such row, and several for the range over all such rows.
+    `positions` chooses among the figures of the cell.
     """
 
     beginning: str | tuple[str, ...]
@@ -145,7 +145,7 @@ REPEATED_CELLS = {
         "own cross-validation": [
             [Cell("six frames in reverse", "why cross-validation is undecided", (1,))]
         ],
-        "met unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
+        "nine unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
         "After tuning": [[Cell(TUNED, "defects found", (0,)), Cell(TUNED, "agree")]],
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
@@ -248,7 +248,6 @@ class Row:
     cells: dict[str, str]  # by the heading of their column
     command: str
     has_dagger: bool
-    table: int = 0  # counted through all pages
 
 
 @cache
@@ -271,7 +270,7 @@ def read_rows() -> list[Row]:
     rows = []
     command_of_table = ""
     text = "\n\n".join(page.read_text("utf-8").strip() for page in PAGES_WITH_RESULTS)
-    for table, block in enumerate(text.split("\n\n")):
+    for block in text.split("\n\n"):
         if named := re.search(r"Command: (`[^`]+`( †)?)", block):
             command_of_table = named[1]
         if not block.startswith("|") or block.startswith(TABLES_WITHOUT_RESULTS):
@@ -283,7 +282,7 @@ def read_rows() -> list[Row]:
             cells = dict(zip(columns, split_cells(line), strict=True))
             label, _, sources = cells.pop(columns[0]).removesuffix(" -->").partition(" <!-- ")
             command = cells.pop("command", command_of_table)
-            rows.append(Row(label, sources, cells, command.strip("` †"), "†" in command, table))
+            rows.append(Row(label, sources, cells, command.strip("` †"), "†" in command))
     return rows
 
 
@@ -360,10 +359,10 @@ def check_row(row: Row, output: str) -> None:
 
 
 def find_rows(beginning: str | tuple[str, ...], column: str) -> list[Row]:
-    """Return the rows with this beginning and this column, in the first table that has any."""
+    """Return the rows of the detailed results that have this beginning and this column."""
     rows = [row for row in read_rows() if row.label.startswith(beginning) and column in row.cells]
     assert rows, f"The detailed results have no row {beginning!r} with a column {column!r}"
-    return [row for row in rows if row.table == rows[0].table]
+    return rows
 
 
 def find_row(beginning: str, column: str) -> Row:
