@@ -362,7 +362,7 @@ def print_result(result: Result) -> None:
         if network.series.agreement is not None:
             print_row("tilt check", describe_agreement(network.series.agreement))
         if network.series.prediction is not None:
-            print_row("prediction", describe_prediction(network.series.prediction))
+            print_row("validation", describe_prediction(network.series.prediction))
         if network.crystal_frame is None:
             return
         if has_depths(network):

@@ -236,8 +236,8 @@ class LineSet(Calibrated, WithProvenance):
         Notes
         -----
         A thickness that was set in a unit of length stays that length; one that ``s.refine()``
-        has fitted follows the depths. With another angle, ``fit`` is None. A series of images has
-        no stereo angle to correct.
+        has fitted follows the depths. With another angle, ``fit`` is None. A tilt series of images
+        has no stereo angle to correct.
 
         Examples
         --------
@@ -250,8 +250,8 @@ class LineSet(Calibrated, WithProvenance):
 
         if stereo_angle is not None and not kind_of(self).has_views:
             raise ValueError(
-                "The depths of a series of images follow from the tilts between all of them, and "
-                "not from one stereo_angle. Call reconstruct_series() again with corrected "
+                "The depths of a tilt series follow from the tilts between all of them, and not "
+                "from one stereo_angle. Call reconstruct_series() again with corrected "
                 "holder_angles, or give only pixel_size or units."
             )
         change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
@@ -372,11 +372,12 @@ class LineSet(Calibrated, WithProvenance):
     def foil_thickness(self) -> float:
         """Thickness for :attr:`density`, in :attr:`units`.
 
-        As set by :meth:`set_foil_thickness`; else, for a scan, the mean that the U-Net has seen
-        where it searched, for a series that between the fitted faces, and for a tilted
-        pair that between the textures of both faces, if they are clear; else between the ends of
-        the lines that thread the foil, if at least four agree; else the extent in depth without
-        outliers, often too small.
+        It is the value of :meth:`set_foil_thickness`, if that was called. Otherwise it is for a
+        scan the mean thickness that the U-Net has seen where it searched, for
+        ``reconstruct_series`` the distance between the fitted surfaces, and for a tilted pair the
+        distance between the textures of both surfaces, if they are clear. Failing that, it is
+        measured between the ends of the lines that thread the foil, if at least four agree. The
+        last resort is the extent in depth without outliers, which is often too small.
         """
         from hyperspy_stereo.lines.density import measured_thickness
 
@@ -430,13 +431,14 @@ class LineSet(Calibrated, WithProvenance):
     def density_of_all_lines(self) -> tuple[float, float, float]:
         """Estimate for the volume of a scan, and the lower and upper end of its 90 % interval.
 
-        One reflection hides the lines with g·b = 0. So :attr:`density` is divided by the fraction
-        of the crystal's Burgers vectors that it shows, which assumes that equivalent ones are
-        equally frequent. The interval covers chance in that fraction among the few lines of the
-        field, missed and false lines, and the thickness. NaN unless the lines were found or refined
-        with a known crystal and reflection. For a series, the fraction is that which any of its
-        reflections shows, and the volume that which all its scans share. A series of scans also
-        allows for the length that it usually misses. The interval is that of measuring this area;
+        By the invisibility criterion, one reflection hides the lines with g·b = 0. So
+        :attr:`density` is divided by the fraction of the crystal's Burgers vectors that it shows,
+        which assumes that equivalent ones are equally frequent. The interval covers chance in that
+        fraction among the few lines in the field of view, missed and false lines, and the
+        thickness. NaN unless the lines were found or refined with a known crystal and reflection.
+        For ``reconstruct_series``, the fraction counts the vectors that any of the reflections
+        shows, and the volume is the one that all scans share. A series of scans also allows for the
+        length that it usually misses. The interval is that of measuring this area;
         :attr:`density_error` has the error of sampling the specimen.
         """
         from hyperspy_stereo.lines.density import density_of_all_lines
@@ -531,7 +533,7 @@ class LineSet(Calibrated, WithProvenance):
         )
 
     def compare(self, tomogram: Any) -> pd.DataFrame:
-        """Measure how far each line is from the ridge of a tomogram of the same series.
+        """Measure how far each line is from the ridge of a tomogram of the same tilt series.
 
         Parameters
         ----------

@@ -72,7 +72,7 @@ if TYPE_CHECKING:
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
-U_NET_FACES = "as the U-Net sees the faces"
+U_NET_FACES = "as the U-Net sees the surfaces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 # What voids the depths, and with them all estimates of their accuracy.
 DOUBTS_OF_DEPTHS = {
@@ -81,12 +81,12 @@ DOUBTS_OF_DEPTHS = {
     Doubt.ROTATION_UNCERTAIN: "the rotation of the detector is uncertain",
     Doubt.ROTATION_CONTRADICTED: "the rotation of the detector does not fit the data",
     Doubt.TILT_CHECK_FAILED: "the check by tilting has failed",
-    Doubt.NEARLY_FLAT: "the depths may be hardly better than flat",
+    Doubt.NEARLY_FLAT: "the depths may be hardly better than a constant depth",
 }
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
     "other_grain": "a second grain ({:.0%})",
-    "planar_faults": "planar faults ({:.0%})",
+    "planar_faults": "planar defects ({:.0%})",
     "inclusions": "{} precipitates or cavities",
     "bending": "bending by {:.0f} mrad",
 }
@@ -128,9 +128,9 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
             source = "set"
         elif has_fitted_thickness(network) or thickness_by_network(network):
-            source = "between the fitted faces" if has_fitted_faces(network) else U_NET_FACES
+            source = "between the fitted surfaces" if has_fitted_faces(network) else U_NET_FACES
         elif thickness_by_texture(network):
-            source = "texture of the faces"
+            source = "surface texture"
         elif reliable_surfaces(network):
             source = "ends of threading lines"
         else:
@@ -151,20 +151,23 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         figures.append(("depths from", SOURCES_OF_DEPTH[detection["read"]].format(**detection)))
     if findings := estimates.get("findings"):
         met = [text.format(findings[name]) for name, text in FINDINGS.items() if name in findings]
-        figures.append(("also in the field", "; ".join(met)))
+        figures.append(("also in the field of view", "; ".join(met)))
     is_as_traced = match is None and network.series is None and not stereo.get("edits")
     if "estimated_recall" in estimates and is_as_traced:
         figures += [
-            ("visible length found (estimate)", f"{100 * estimates['estimated_recall']:.0f} %"),
-            ("points right (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
+            (
+                "3D recall of visible lines (estimate)",
+                f"{100 * estimates['estimated_recall']:.0f} %",
+            ),
+            ("precision (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
         ]
     if "estimated_recall" in (of_series := series_record(network)) and not stereo.get("edits"):
         figures += [
             (
-                "length found at its depth (estimate)",
+                "3D recall (estimate)",
                 f"{100 * of_series['estimated_recall']:.0f} %",
             ),
-            ("points right (estimate)", f"{100 * of_series['estimated_precision']:.0f} %"),
+            ("precision (estimate)", f"{100 * of_series['estimated_precision']:.0f} %"),
         ]
     figures += _doubt_figures(network, has_estimate=figures[-1][0].endswith("(estimate)"))
     if (agreement := agreement_of_halves(network)) is not None:
@@ -190,7 +193,7 @@ def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]
     flags = doubts_of(network)
     doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
     consequence = "; the estimates do not allow for that" if has_estimate else ""
-    return [("in doubt", ", and ".join(doubts) + consequence)] if doubts else []
+    return [("caution", ", and ".join(doubts) + consequence)] if doubts else []
 
 
 def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
@@ -228,7 +231,7 @@ def _unplaced_figures(network: LineSet) -> list[tuple[str, str]]:
     is_unplaced = find_unplaced_lines(network)
     length = format_length(network.line_lengths[is_unplaced].sum(), network.units)
     lines = f"{is_unplaced.sum()} of the lines, with {length}, are seen there alone"
-    return [("not placed", f"{', '.join(names)}; {lines}, and count for no density")]
+    return [("not registered", f"{', '.join(names)}; {lines}, and do not count in the density")]
 
 
 def _class_figures(network: LineSet) -> list[tuple[str, str]]:
@@ -268,7 +271,7 @@ def _finding_figures(network: LineSet) -> list[tuple[str, str]]:
         for kind, length in measure_set_aside(network).items()
     ]
     if parts:
-        figures.append(("set aside", ", ".join(parts)))
+        figures.append(("excluded artefacts", ", ".join(parts)))
     return figures
 
 
@@ -349,7 +352,7 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
     if any(are_crossings) or not is_by_geometry(network):
         figures.append(("crossings", f"{are_crossings.count(True)}"))
     if series.is_open is not None:
-        figures.append(("open places", f"{len(find_open_nodes(network))}"))
+        figures.append(("dangling ends and unbalanced nodes", f"{len(find_open_nodes(network))}"))
     if series.agreement is not None:
         figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
     if open_questions := record.get("open"):
@@ -359,9 +362,9 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
     if record.get("courses", "contrast") != "contrast":
         figures.insert(1, ("depths", "from the parallax of matched lines, not from the contrast"))
     if series.prediction is not None:
-        figures.insert(1, ("check by prediction", describe_prediction(series.prediction)))
+        figures.insert(1, ("cross-validation", describe_prediction(series.prediction)))
     elif kind_of(network).check == "prediction":
-        figures.insert(1, ("check by prediction", "not made"))
+        figures.insert(1, ("cross-validation", "not made"))
     if record.get("mode"):
         figures.insert(0, _describe_images(network))
     return figures

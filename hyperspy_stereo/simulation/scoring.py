@@ -20,7 +20,7 @@ DEPTH_TOLERANCE = 0.12  # fraction of the foil's thickness
 
 
 class Score(NamedTuple):
-    """How a reconstruction compares with the true lines, as ``docs/accuracy.md`` defines it."""
+    """How a reconstruction compares with the true lines; see ``docs/measured/index.md``."""
 
     found: float  # fraction of the visible length in the scan that is found at the right depth
     right: float  # fraction of the reported points that are on a true line, at its depth

@@ -64,7 +64,7 @@ def check_demo(folder, printed, truth, min_found, min_signed_lines):
 # Not marked slow: make test shall run the main job once.
 def test_a_field_and_its_patterns_give_a_checked_network_with_vectors(tmp_path_factory):
     folder, printed = run_demo_once("field", tmp_path_factory)
-    assert re.search("prediction +passed", printed)
+    assert re.search("validation +passed", printed)
     assert re.search("contrast +not fitted", printed)
     assert (folder / outputs.PATTERNS_FIGURE).exists()
     check_demo(folder, printed, load_field_truth(), min_found=0.85, min_signed_lines=35)
@@ -73,7 +73,7 @@ def test_a_field_and_its_patterns_give_a_checked_network_with_vectors(tmp_path_f
 @pytest.mark.slow
 def test_six_images_give_a_checked_network_with_vectors(tmp_path_factory):
     folder, printed = run_demo_once("images", tmp_path_factory)
-    assert re.search("prediction +passed", printed)
+    assert re.search("validation +passed", printed)
     truth = load_demo_truth()
     network = check_demo(folder, printed, truth, min_found=0.8, min_signed_lines=4)
     assert network.series.matches

@@ -92,7 +92,9 @@ def test_depths_are_precise_and_the_match_confirms_the_lines(part, refined):
     assert after["right"] > 0.85 and after["2sig"] > 0.8
     assert refined.foil_thickness == pytest.approx(truth["thickness_nm"], rel=0.2)
     assert lines.match is None and lines.burgers is None
-    assert "contrast explained" in repr(refined) and "as the U-Net sees the faces" in repr(refined)
+    assert "contrast explained" in repr(refined) and "as the U-Net sees the surfaces" in repr(
+        refined
+    )
 
 
 @pytest.mark.slow

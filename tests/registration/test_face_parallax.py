@@ -46,7 +46,7 @@ def test_a_tilted_pair_takes_its_thickness_from_the_faces_and_keeps_it(tmp_path)
     lines = pair.detect_dislocations(method="ridge").reconstruct()
     expected = (BOTTOM - TOP) / (2 * np.sin(np.radians(4)))
     assert lines.foil_thickness == pytest.approx(expected, rel=0.05)
-    assert "texture of the faces" in lines._repr_html_()
+    assert "surface texture" in lines._repr_html_()
 
     lines.save(tmp_path / "lines.npz")
     assert type(lines).load(tmp_path / "lines.npz").foil_thickness == lines.foil_thickness

@@ -44,9 +44,9 @@ def with_prediction(network, prediction):
 
 def test_the_summary_speaks_of_images(network):
     figures = dict(summary_figures(network))
-    assert figures["check by prediction"].startswith("passed: left-out images show the lines")
+    assert figures["cross-validation"].startswith("passed: left-out images show the lines")
     assert figures["lines with a Burgers vector"] == "2, and 1 as ±b"
-    assert figures["foil thickness"] == "100 ± 4 nm (between the fitted faces)"
+    assert figures["foil thickness"] == "100 ± 4 nm (between the fitted surfaces)"
     assert figures["reflections (contrast explained)"].count("(200)") == 1
     assert not re.search("scan|tilting|U-Net", repr(network))
 
@@ -123,11 +123,11 @@ def test_what_images_cannot_give_is_refused_with_advice(network):
 def test_the_sentence_on_signs_follows_the_record():
     assert "sense (which together agree with the indices)" in describe_signs(network_of_images())
     unchecked = network_of_images(is_holder_checked=False)
-    assert "holder's sense (which the notes could not check)" in describe_signs(unchecked)
-    assert "arrow of g (which cannot be checked)" in describe_signs(unchecked)
+    assert "holder's sense (which the given indices could not check)" in describe_signs(unchecked)
+    assert "direction of g (which cannot be checked)" in describe_signs(unchecked)
     failed = network_of_images(error_nm=8)
     for text in (describe_signs(failed), methods_of(failed, "Dislocations")[0]):
-        assert "are not known: the check by prediction failed" in text
+        assert "are not known: the cross-validation failed" in text
 
 
 @pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
@@ -216,7 +216,7 @@ def test_the_methods_say_what_was_fitted_and_what_stays_open():
     network = network_of_images(**record, open=["It may be mirrored."])
     text = methods_of(network, "Dislocations")[0]
     assert "clockwise by 37°" in text and "axis was fitted to the parallax" in text
-    assert "operator's notes" not in text and "A signed Burgers vector" not in text
+    assert "acquisition parameters" not in text and "A signed Burgers vector" not in text
     assert "It may be mirrored." in text and "It may be mirrored." in repr(network)
 
 
@@ -241,9 +241,9 @@ def test_the_report_begins_with_the_results(network, tmp_path):
     text = re.sub(r'src="[^"]*"', "", html)
     unfolded, _, folded = text.partition("<details>")
     heads = re.findall("<h2>(.*)</h2>", unfolded)
-    assert heads == ["Network", "Slip systems", "Character and directions", "Verdict"]
+    assert heads == ["Network", "Slip systems", "Character and directions", "Validation"]
     assert unfolded.count("m⁻²") == 1 and "The sign of every g is open." in unfolded
-    assert "Check by prediction" in folded and "Match with each image" in folded
+    assert "Cross-validation" in folded and "Match with each image" in folded
     assert OPEN_LABEL in text and "area1_6.dm4" in text and "round detector" in text
     assert not re.search("scan|U-Net|tilting", text)
 

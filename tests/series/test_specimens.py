@@ -91,14 +91,14 @@ def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
     assert inspector.lines.n_lines == network.n_lines + 1
     assert len(list_set_aside(inspector.lines)) == len(list_set_aside(network)) - 1
     assert len(list_set_aside(inspector.undo().lines)) == len(list_set_aside(network))
-    with pytest.raises(ValueError, match="line that was set aside"):
+    with pytest.raises(ValueError, match="excluded line"):
         inspector.restore((-500, -500))
 
 
 def test_the_report_names_what_was_set_aside(faulted, tmp_path):
     network, _, _ = faulted
     network.report(tmp_path / "report.html")
-    assert "fringes of faults" in (tmp_path / "report.html").read_text("utf-8")
+    assert "fault or boundary fringes" in (tmp_path / "report.html").read_text("utf-8")
 
 
 def test_a_seam_of_the_camera_is_set_aside_unless_it_is_wanted():

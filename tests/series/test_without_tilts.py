@@ -170,12 +170,14 @@ def test_an_image_that_is_not_placed_keeps_its_lines_and_changes_no_count(tmp_pa
         network = reconstruct_series(images, "Fe", g=[G[2], *G[:2]], mode="BF-TEM")
     network = load(network.save(tmp_path / "lines.npz"))
     assert network.metadata.Stereo.Series.image_indices == [1, 2, 0]
-    assert "not placed" in repr(network)
-    assert "No place was found" in network.report(tmp_path / "r.html").read_text(encoding="utf-8")
+    assert "not registered" in repr(network)
+    assert "The registration failed for" in network.report(tmp_path / "r.html").read_text(
+        encoding="utf-8"
+    )
 
     alone = network.contrast_table().query("not is_placed")
     assert (alone[["(110)", "(1-10)"]] == "not in view").all(axis=None)
-    assert (alone.vectors == "").all() and alone.doubt.str.contains("not placed").all()
+    assert (alone.vectors == "").all() and alone.doubt.str.contains("not registered").all()
     found = network.series.positions[np.isin(network.line_index, alone.line), 2]
     distances, _ = cKDTree(found).query(project(CAMERAS[2], np.vstack(arcs)))
     assert np.mean(distances < 4) > 0.8

@@ -175,7 +175,7 @@ def test_an_estimate_stands_with_the_doubt_that_voids_it():
     with pytest.warns(CalibrationWarning):
         lines = bare_scan().set_microscope_parameters(200, 60, 3.0).reconstruct()
     for shown in (repr(lines), lines._repr_html_()):
-        assert shown.index("points right") < shown.index("the depths may be mirrored")
+        assert shown.index("precision (estimate)") < shown.index("the depths may be mirrored")
 
 
 @pytest.mark.slow

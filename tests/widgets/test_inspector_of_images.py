@@ -276,7 +276,7 @@ def test_the_longest_doubt_comes_first(network, images):
     network.series = replace(network.series, probability=factors * is_best)
     editor = network.inspect(images)
     assert editor.widget is not None
-    assert editor._panel.series_bar.next_doubt.description == "Next doubt (2)"
+    assert editor._panel.series_bar.next_doubt.description == "Flagged lines (2)"
     reasons = {2: "the line has a confidence", 0: "the vector is only 55% probable"}
     for line in sorted(reasons, key=lambda line: -network.line_lengths[line]):
         editor._panel.series_bar.next_doubt.click()
@@ -345,7 +345,9 @@ def test_a_joined_line_keeps_the_verdicts_that_agree_also_in_its_file(network, i
     editor.overrule(at, 0, "visible").overrule(at, 1, "overlapped").cut(at)
     on_shorter = middle_of(editor, 3)
     editor.overrule(on_shorter, 0, "invisible").overrule(on_shorter, 1, "strong")
-    with pytest.warns(ImageQualityWarning, match="Line 0 loses your verdict in image 1: one of"):
+    with pytest.warns(
+        ImageQualityWarning, match="Line 0 loses the visibility that you set in image 1: one of"
+    ):
         editor.join(at, at)
     reopened = network.inspect(images, tmp_path / "edits.json")
     for lines in (editor.lines, reopened.lines):
@@ -360,7 +362,7 @@ def test_a_dragged_line_loses_only_the_verdicts_of_images_in_which_it_moves(edit
     editor.drag(at, np.add(at, (0, 0, 5)))
     assert overruled(editor.lines).sum() == 2
     assert not fits_no_candidate(editor.lines).any()
-    with pytest.warns(ImageQualityWarning, match="verdict in image 5: the line is now at another"):
+    with pytest.warns(ImageQualityWarning, match="you set in image 5: the line is now at another"):
         editor.undo().drag(at, np.add(at, (0, 0, 100)))
     assert np.argwhere(overruled(editor.lines)).tolist() == [[0, 0]]
 

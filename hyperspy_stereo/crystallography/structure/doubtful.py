@@ -73,7 +73,7 @@ def _doubt_lines(network: LineSet) -> Iterator[tuple[int, str]]:
     n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
     n_extinct = np.isin(verdicts, EXTINCT).sum(axis=1)
     for line in np.flatnonzero(find_unplaced_lines(network)).tolist():
-        yield line, "is seen only in an image that is not placed"
+        yield line, "is seen only in an image that is not registered"
     for line, confidence in enumerate(network.split_by_line(network.confidence)):
         if confidence.mean() < MIN_CONFIDENCE:
             yield line, f"has a confidence of only {confidence.mean():.2f}"
@@ -104,7 +104,7 @@ def _doubt_vectors(network: LineSet) -> Iterator[tuple[int, str]]:
         if is_fitted[line] and certainty < MIN_VECTOR_PROBABILITY:
             yield line, f"is only {certainty:.0%} probable"
         if n_against[line] @ is_given[line]:
-            yield line, "contradicts the visibility"
+            yield line, "contradicts the invisibility criterion"
 
     errors = np.abs(network.burgers[firsts] @ series.reflections.T - series.g_dot_b[firsts])
     names = scan_names(network)

@@ -34,8 +34,8 @@ def tabulate_faults(network: LineSet) -> pd.DataFrame:
     """See `DislocationNetwork.fault_table`."""
     if network.series is None or not is_by_geometry(network):
         raise ValueError(
-            "Faults are sought by reconstruct_series() in micrographs whose contrast is not "
-            "fitted, and these lines come from elsewhere. For a small area, give refine=False."
+            "Stacking faults are sought by reconstruct_series() in micrographs whose contrast is "
+            "not fitted, and these lines come from elsewhere. For a small area, give refine=False."
         )
     frame, step = network.crystal_frame, network.view_geometry.scan_step
     metadata = SeriesMetadata(network)

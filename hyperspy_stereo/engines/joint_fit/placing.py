@@ -90,7 +90,8 @@ def registered(
             warnings.warn(
                 f"{placing.name(numbers[sigmas.argmax()])} shares only few or parallel lines with "
                 f"the others, so that its position is uncertain by {sigmas.max():.2g} "
-                f"{networks[0].units}. A further reflection, or a larger field, would fix it.",
+                f"{networks[0].units}. A further reflection or a larger field of view would fix "
+                "it.",
                 AlignmentWarning,
                 stacklevel=3,
             )
@@ -204,7 +205,7 @@ class _Placing:
         names = " and ".join(self._origin.names[each] for each in self.waiting)
         self._warn(
             f"There are too few lines to register {names}, which is left out: {_figures(best)}. "
-            "Record a larger field, or with a higher dose."
+            "Record a larger field of view, or use a higher dose."
         )
         return False
 

@@ -52,21 +52,21 @@ def describe_handedness(network: LineSet) -> str:
     """
     prediction = None if network.series is None else network.series.prediction
     if prediction is not None and prediction.passed is False:
-        return "are not known: the check by prediction failed"
+        return "are not known: the cross-validation failed"
     if not has_depths(network):
         return "are not known: the images have no tilts"
     record = series_record(network)
     if record.get("open"):
         return "are not settled: the sense of the holder or that of g is open"
     if network.crystal_frame is None:
-        return "rest on the holder's sense (which the notes could not check)"
+        return "rest on the holder's sense (which the given indices could not check)"
     is_by_patterns = record.get("indexed_by") == "patterns"
-    of_g = "the rotation of the patterns" if is_by_patterns else "the noted arrow of g"
+    of_g = "the rotation of the patterns" if is_by_patterns else "the given direction of g"
     if record.get("is_holder_checked"):
         return f"rest on {of_g} and on the holder's sense (which together agree with the indices)"
     return (
-        f"rest on {of_g} (which cannot be checked) and on the holder's sense (which the notes "
-        "could not check)"
+        f"rest on {of_g} (which cannot be checked) and on the holder's sense (which the given "
+        "indices could not check)"
     )
 
 

@@ -62,7 +62,7 @@ class Agreement:
 
     @cached_property
     def slope(self) -> float:
-        """Of the judged depths against those by tilt, ideally 1; NaN if they cannot tell."""
+        """Slope of the judged depths against those by tilt, ideally 1; NaN if undetermined."""
         depths = self._compared
         if len(depths.scan) < MIN_POINTS or self.n_lines < MIN_LINES:
             return np.nan

@@ -35,12 +35,12 @@ class Kind(IntEnum):
 
 
 PLURALS = {
-    Kind.FAULT_FRINGE: "fringes of faults or boundaries",
+    Kind.FAULT_FRINGE: "stacking fault or boundary fringes",
     Kind.CURTAIN: "curtains",
     Kind.PARTICLE: "particles or dots",
     Kind.FRINGE: "other fringes or edges",
     Kind.SEAM: "seams of the camera",
-    Kind.FAULT: "fault candidates",
+    Kind.FAULT: "stacking fault candidates",
     Kind.BOUNDARY: "boundaries",
 }
 

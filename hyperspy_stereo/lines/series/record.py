@@ -86,13 +86,15 @@ class Series:
     candidates : (K, 3) ndarray
         The perfect Burgers vectors [uvw] and those of Hirth locks, with both signs.
     probability : (N, K) ndarray
-        Of each of them; they add up to less than 1 if the line or its depth is doubtful.
+        Probability of each candidate; these add up to less than 1 if the line or its depth is
+        uncertain.
     junctions : (N,) ndarray
         At the ends of lines that meet in a junction, its probability; else 0.
     images : tuple of ndarray
         The refocused image of each scan, or each image; of files, only ``.npz`` keeps them.
     is_open : (N,) bool ndarray or None
-        Which points are ends at which b is not conserved. Results of version 0.4 lack it.
+        Which points are dangling ends, or belong to nodes at which b is not conserved. Results of
+        version 0.4 lack it.
     matches : tuple of Match
         For each scan, its measured images next to those of the whole network, without values for
         single points. Only ``.npz`` keeps the images. There are no matches if no contrast was
@@ -103,7 +105,8 @@ class Series:
         1 where the vector was set by hand, 2 where it follows from that at a junction, and else 0.
         None if no vector was set.
     prediction : Prediction or None
-        The check of a series of images, which corrections do not change. Scans lack it.
+        The cross-validation of a tilt series of images, which corrections do not change. Scans lack
+        it.
     """
 
     reflections: np.ndarray
@@ -135,7 +138,7 @@ class Series:
 
     @property
     def is_shared(self) -> np.ndarray:
-        """Which points lie in the fields of all scans."""
+        """Which points lie in the fields of view of all scans."""
         return is_in_fields(self.positions, self.shapes)
 
     def of_points(self, chosen: np.ndarray) -> Series:

@@ -153,7 +153,7 @@ def draw_scan(
     label = reflection_labels(network)[index]
     prefix = f"image {image_number(network, index)}, " if kind_of(network).is_numbered else ""
     if not find_placed_images(network)[index]:
-        prefix += "not placed, "
+        prefix += "not registered, "
     move_above(ax, draw_g(ax, label, series.azimuths[index], rcParams["font.size"], prefix), "left")
     move_above(ax, scale_bar(ax, image.shape, series.steps[index], step_units(network)), "right")
 

@@ -204,13 +204,13 @@ def prediction_html(network: Any) -> str:
     prediction = network.series.prediction
     if prediction is None:
         return ""
-    caption = f"Check by prediction, {describe_prediction(prediction)}."
+    caption = f"Cross-validation, {describe_prediction(prediction)}."
     if np.isnan(prediction.distances).all():
         return f"<p>{escape(caption)}</p>"
     caption += (
-        " Images were left out in turn, and the lines were fitted to the others. The flat "
-        "network has the same lines in the middle plane of the foil. Bars are medians, and "
-        "whiskers join the quartiles."
+        " Images were left out in turn, and the lines were fitted to the others. The "
+        "constant-depth baseline has the same lines in the middle plane of the foil. Bars are "
+        "medians, and whiskers join the quartiles."
     )
     figure = new_figure(WIDTH_INCH, 3.6, layout="constrained")
     plot_prediction(network, figure=figure)

@@ -17,12 +17,13 @@ if TYPE_CHECKING:
 
 # Names of rows in the summary of a network.
 DENSITY = "density of found lines"
+CHECK_NAMES = {"tilting": "check by tilting", "prediction": "cross-validation"}
 KEY_FIGURES = (
     "lines",
     "lines with a Burgers vector",
     "junctions",
     "small loops",
-    "fault candidates",
+    "stacking fault candidates",
     "total length",
     "length in the image",
     "foil thickness",
@@ -30,12 +31,12 @@ KEY_FIGURES = (
     "density",
 )
 OF_THE_VERDICT = (
-    "check by prediction",
+    "cross-validation",
     "check by tilting",
     "contrast explained",
     "depth sigma (median)",
     "without a depth",
-    "set aside",
+    "excluded artefacts",
     "boundaries",
     "signs of b and handedness",
     "still open",
@@ -72,13 +73,13 @@ def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]
     outcomes = []
     series = network.series
     if series is not None and (check := series.prediction or series.agreement) is not None:
-        outcomes.append(f"check by {kind_of(network).check} {VERDICTS[check.passed]}")
+        outcomes.append(f"{CHECK_NAMES[kind_of(network).check]} {VERDICTS[check.passed]}")
     if "still open" in values:
         outcomes.append("questions remain open")
     if n_warnings := len(warnings_of(network)):
         outcomes.append("1 warning" if n_warnings == 1 else f"{n_warnings} warnings")
     if outcomes:
-        rows.append(("verdict", "; ".join(outcomes) + " (see below)"))
+        rows.append(("validation result", "; ".join(outcomes) + " (see below)"))
     return html_table("", rows)
 
 

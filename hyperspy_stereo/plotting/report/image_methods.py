@@ -42,8 +42,8 @@ AXIS_SOURCES = {"arrows": "the directions of g", "parallax": "the parallax of th
 WITHOUT_DEPTHS = (
     "These lines have no depths. Each was followed from its clearest image into the others, where "
     "it could shift and bend. A perceptron, trained on simulated images, judged its visibility "
-    "there, and its possible Burgers vectors follow from g·b = 0 alone [contrast]. For a density, "
-    "its length in the image was multiplied by 4/π."
+    "there, and its possible Burgers vectors follow from the invisibility criterion g·b = 0 alone "
+    "[contrast]. For a density, its length in the image was multiplied by 4/π."
 )
 SECOND_NETWORK = "A second U-Net, trained mostly on simulations, read the other features."
 FLAT_LOOPS = "Loops were found as ellipses, and their longest extents were taken as diameters."
@@ -52,7 +52,9 @@ LOOPS_IN_SPACE = (
     "follow from their visibility and their planes, assuming that most loops are prismatic."
 )
 REGISTRATIONS = {
-    "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
+    "texture": (
+        "the texture of the two surfaces of the foil, each of which gives a correlation peak"
+    ),
     "lines": "the dislocation lines themselves",
     "features": "affine maps, for which tiles of their lines, spots and edges voted",
 }
@@ -90,8 +92,8 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         sentences.append(f"In addition, {_listed(left_out)} had to be left out.")
     if unplaced := name_unplaced_images(network):
         sentences.append(
-            f"No place was found for {_listed(unplaced)}; the lines there "
-            "were compared with no other image, and counted for no density."
+            f"The registration failed for {_listed(unplaced)}; the lines there were compared with "
+            "no other image, and did not count in the density."
         )
     if n_summed := sum(record.get("is_summed_scan", [])):
         sentences.append(
@@ -108,7 +110,7 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         sentences += _describe_orientations(record)
     if reindexed := record.get("reindexed"):
         sentences.append(
-            f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
+            f"The given indices of {len(reindexed)} of the images were replaced by equivalent "
             "ones, so that one indexing fits all angles."
         )
     registration = REGISTRATIONS[record.get("registered_by", "lines")]
@@ -134,7 +136,9 @@ def _describe_orientations(record: dict[str, Any]) -> list[str]:
         notes = "the angles of the holder"
         if any(record["g"]):
             notes = f"the indices, the direction of g in the image and {notes}"
-        sentences = [f"The orientation of each image was taken from the operator's notes: {notes}."]
+        sentences = [
+            f"The orientation of each image was taken from the acquisition parameters: {notes}."
+        ]
     if source := AXIS_SOURCES.get(record.get("holder_axis_source", "given")):
         sentences.append(f"The direction of the holder's axis was fitted to {source}.")
     return sentences
@@ -156,14 +160,14 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
         sentences += [
             "Their courses were fitted to the detected lines, and so were the shift, tilt, "
             "rotation, magnification and shear of each image.",
-            "The faces of the foil are the closest pair of smooth surfaces that enclose nearly all "
+            "The foil is bounded by the closest pair of smooth surfaces that enclose nearly all "
             "lines.",
             "No contrast was simulated.",
             "Errors are one standard deviation, calibrated on simulated images.",
         ]
         sentences.append(
             "Lines were joined where three or more arms met in space and a junction was probable. "
-            "A regression on simulated fields judged that from the deflection of the arms and from "
+            "A regression on simulated images judged that from the deflection of the arms and from "
             "the balance of their Burgers vectors."
             if were_junctions_sought(network)
             else "Junctions were not sought, since that takes two directions of g."
@@ -178,7 +182,9 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
     sentences = []
     if aside := measure_set_aside(network):
         kinds = "; ".join(PLURALS[kind] for kind in aside)
-        sentences.append(f"Lines were set aside if they looked like one of these: {kinds}.")
+        sentences.append(
+            f"Lines were excluded as artefacts if they looked like one of these: {kinds}."
+        )
     if np.isin(line_roles(network), LOOPS).any():
         sentences.append(LOOPS_IN_SPACE if has_depths(network) else FLAT_LOOPS)
     if list_sheets(network):
@@ -202,7 +208,7 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
         "The contrast of the lines was simulated by dynamical theory for the systematic row of "
         "each g (isotropic elasticity, column approximation [contrast]), summed over the "
         f"incidences of the probe and over a round detector, with {cores} and {faces} image "
-        "dislocations at the faces."
+        "dislocations at the surfaces."
     ]
     if record["courses"] == "contrast":
         sentences.append(
@@ -246,10 +252,10 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     sentences = []
     if is_by_geometry(network):
         sentences.append(
-            "Burgers vectors were inferred from how strongly each reflection shows a line (the g·b "
-            "criterion [contrast]), from the glide planes that contain the line, and from its "
-            "neighbours. A perceptron, trained on simulated images, estimated g·b and its sign "
-            "from the profiles across the line, assuming positive excitation errors."
+            "Burgers vectors were inferred from how strongly each reflection shows a line (the "
+            "invisibility criterion [contrast]), from the glide planes that contain the line, and "
+            "from its neighbours. A perceptron, trained on simulated images, estimated g·b and its "
+            "sign from the profiles across the line, assuming positive excitation errors."
         )
     if network.series is not None and network.series._verdicts is not None:
         sentences.append(
@@ -283,26 +289,27 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
         return []
     if prediction.is_mirrored:
         return [
-            "The check by prediction failed: the noted indices fit the mirror image of the "
-            "network, as they do if the sense of the holder is reversed."
+            "The cross-validation failed: the given indices fit the mirror image of the network, "
+            "as they do if the sense of the holder is reversed."
         ]
     if prediction.passed is None:
-        return [f"The check by prediction was {describe_prediction(prediction)}."]
+        return [f"The cross-validation was {describe_prediction(prediction)}."]
     procedure = (
-        "As a check, each image was left out in turn, the courses of the lines were fitted to the "
-        "other images, and the lines were predicted in the left-out image."
+        "For cross-validation, each image was left out in turn, the courses of the lines were "
+        "fitted to the other images, and the lines were predicted in the left-out image."
     )
     if "mode" in series_record(network):  # results of version 0.6 lack it
         procedure = (
-            "As a check, images were left out in turn. Lines were traced anew from the "
-            "parallax of the other images, and these lines were predicted in each "
-            "left-out image, of which only the pose was fitted."
+            "For cross-validation, images were left out in turn. Lines were traced anew from the "
+            "parallax of the other images, and these lines were predicted in each left-out image, "
+            "of which only the pose was fitted."
         )
     return [
         procedure,
         f"The images showed the lines at a median distance of {prediction.distance:.1f} nm from "
-        f"the prediction, and of {prediction.flat_distance:.1f} nm from the same network flattened "
-        f"into the middle plane of the foil{'' if prediction.passed else ': the check failed'}.",
+        f"the prediction, and of {prediction.flat_distance:.1f} nm from a constant-depth baseline, "
+        "which is the same network flattened into the middle plane of the "
+        f"foil{'' if prediction.passed else ': the cross-validation failed'}.",
     ]
 
 

@@ -228,7 +228,7 @@ def _detection(stereo: dict[str, Any], things: str) -> list[str]:
     findings = stereo.get("Reconstruction", {}).get("findings", {})
     for name, part in (("vacuum", "Vacuum"), ("other_grain", "A second grain")):
         if name in findings:
-            sentences.append(f"{part}, {findings[name]:.0%} of the field, was left out.")
+            sentences.append(f"{part}, {findings[name]:.0%} of the field of view, was excluded.")
     if (columns := stereo.get("Columns")) is not None:
         sentences.append(
             f"Atomic columns were located in a {columns.get('mode')} image, and their atoms "
@@ -293,7 +293,7 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
             f"{traced}.",
             *([] if stereo["Detection"].get("read") == "segments" else [halves]),
             f"By a calibration on simulated scans, {settings['estimated_recall']:.0%} of the "
-            "visible length was estimated to be found at its depth, and "
+            "visible length was estimated to be found at the correct depth, and "
             f"{settings['estimated_precision']:.0%} of the traced points to be right.",
         ]
     fraction = settings.get("min_confirmed_fraction")
@@ -354,8 +354,8 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
     return [
         *([] if fit.get("orientation_checked", True) else unchecked),
         f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
-        f"The fit moved the lines{split} with a preference for slip planes, and placed the exit "
-        f"face of the foil{slab}.",
+        f"The fit moved the lines{split} with a preference for slip planes, and located the exit "
+        f"surface of the foil{slab}.",
         *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
         *([] if "Series" in stereo else [assigned]),
     ]
@@ -367,7 +367,9 @@ def _density(network: Any) -> list[str]:
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
     faces = (
-        "fitted faces" if density.has_fitted_faces(network) else "faces as the U-Net located them"
+        "fitted surfaces"
+        if density.has_fitted_faces(network)
+        else "surfaces as the U-Net located them"
     )
     source = "that was given" if is_set else f"between the {faces}"
     volume, shown_by = "the searched volume", "g shows"

@@ -125,7 +125,7 @@ def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
     if is_in_space and network.series is not None and has_vectors(network):
         results["Slip systems"] = _slip_section(network)
         results["Character and directions"] = character_html(network)
-    results["Verdict"] = verdict_html(network, summary)
+    results["Validation"] = verdict_html(network, summary)
 
     details = {"Rotate the network": rotatable_html(network) if is_in_space else ""}
     details |= {} if network.series is None else _series_evidence(network)
@@ -197,7 +197,7 @@ def _series_evidence(network: Any) -> dict[str, str]:
     table = _table(network.evidence_table(answers=True), network.units, note)
     return {
         "Contrast under each reflection": evidence_html(network) + table,
-        "Check by prediction": prediction_html(network),
+        "Cross-validation": prediction_html(network),
         "Check by tilting": agreement_html(network),
         f"Match with each {recording_noun(network)}": series_matches_html(network),
     }
@@ -212,7 +212,9 @@ def _series_tables(network: Any) -> dict[str, str]:
         sections["Whole dislocations"] = _table(network.dislocation_table(), network.units)
         sections["Junctions"] = _table(junctions, network.units)
     if network.series.is_open is not None and has_depths(network):
-        sections["Open places"] = _table(network.open_places(), network.units)
+        sections["Dangling ends and unbalanced nodes"] = _table(
+            network.open_places(), network.units
+        )
     if kind_of(network).oriented_by == "notes":
         sections["Images"] = _table(image_table(network), "nm")
     return sections

@@ -42,13 +42,15 @@ def carry_verdicts(
         else:
             is_shown = np.isin(old_verdicts, SHOWN).any(axis=0)
             is_dropped = np.asarray(is_shown & np.isin(old_verdicts, EXTINCT).any(axis=0))
-            reason = "one of the joined lines was marked as visible there, and the other as extinct"
+            reason = (
+                "one of the joined lines was marked as visible there, and the other as invisible"
+            )
         if dropped := np.flatnonzero(is_dropped & (by_hand[line] != NO_VERDICT)).tolist():
             by_hand[line, dropped] = NO_VERDICT
             names = ", ".join(name_recording(after, index) for index in dropped)
             warnings.warn(
-                f"Line {labels_of(after)[line]} loses your verdict in {names}: {reason}. Judge it "
-                "again, or call undo().",
+                f"Line {labels_of(after)[line]} loses the visibility that you set in {names}: "
+                f"{reason}. Judge it again, or call undo().",
                 ImageQualityWarning,
                 stacklevel=4,
             )

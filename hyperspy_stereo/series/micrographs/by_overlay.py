@@ -218,7 +218,7 @@ def _warn_of_hidden_vectors(g: np.ndarray, candidates: np.ndarray, frame: Crysta
     hidden = [frame.vector_label(uvw) for uvw in candidates[~shows.any(axis=0)] if is_positive(uvw)]
     if np.linalg.matrix_rank(g) < 2:
         message = (
-            "The lines have no Burgers vectors: these need placed images under at least two "
+            "The lines have no Burgers vectors: these need registered images under at least two "
             "directions of g."
         )
     elif hidden:

@@ -120,7 +120,9 @@ def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
 def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
     first_placed = series_record(network)["names"][0]
     if first_placed != first_given:
-        message = f"The result is in the frame of {first_placed}, as the first image is not placed."
+        message = (
+            f"The result is in the frame of {first_placed}, as the first image is not registered."
+        )
         warnings.warn(message, CalibrationWarning, stacklevel=3)
 
 
@@ -137,7 +139,7 @@ def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Cry
     ]
     if changes:
         message = (
-            "The indices of the result are not all yours: to fit one crystal, g is "
+            "The result does not keep all the indices that you gave: to fit one crystal, g is "
             f"{', '.join(changes)}. Give a load or a direction in these indices."
         )
         warnings.warn(Doubt.NEW_INDICES.flag(message), CalibrationWarning, stacklevel=3)
@@ -147,7 +149,7 @@ def _refuse_refining(obstacle: str) -> None:
     if obstacle:
         raise ValueError(
             f"refine=True was given, but {obstacle}. {by_contrast.REQUIREMENTS} Without refine, "
-            "the lines come from their parallax, and the vectors from their visibility."
+            "the lines come from their parallax, and the vectors from the invisibility criterion."
         )
 
 

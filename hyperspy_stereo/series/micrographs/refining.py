@@ -80,14 +80,18 @@ def refine_region(
         measured.set_in(refined)
     refined.note(sources=network.provenance["Stereo"].get("sources", []))
     earlier = [text for text in warnings_of(network) if text not in log.messages]
-    of_field = [reword(text, f"Of the whole field: {text}") for text in earlier]
+    of_field = [reword(text, f"Of the whole field of view: {text}") for text in earlier]
     set_warnings(refined, [*log.messages, *of_field])
     return refined
 
 
 def _checked_images(network: DislocationNetwork) -> PosedImages:
     if network.series is None or not is_by_geometry(network):
-        state = "were fitted to their contrast already" if network.series else "are of no series"
+        state = (
+            "were fitted to their contrast already"
+            if network.series
+            else "do not come from reconstruct_series()"
+        )
         raise ValueError(
             f"These lines {state}. refine_region() takes lines that reconstruct_series() finds "
             "by the geometry of images. For the lines of one scan, call s.refine(lines)."
@@ -156,7 +160,7 @@ def _cut_out(
     area = Area.of_images(images, orientations, region, optics)
     if area.region.sum() < MIN_REGION_PX:
         raise ValueError(
-            f"roi={roi!r} contains {area.region.sum()} binned pixels of the field, and "
+            f"roi={roi!r} contains {area.region.sum()} binned pixels of the field of view, and "
             f"{MIN_REGION_PX} are needed. Give it in the frame of the points: x runs from "
             f"{x.min():.4g} to {x.max():.4g} {network.units}, and y from {y.min():.4g} to "
             f"{y.max():.4g}."

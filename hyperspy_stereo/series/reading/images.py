@@ -60,7 +60,8 @@ MIN_SPECIMEN_FRACTION = 0.1  # of an image
 HOLE_SEARCH_SIDE_PX = 256
 BATCH_IMAGES = 4  # that are in memory at their full size
 UNUSED_PATTERNS = (
-    "The patterns are not used, since they are indexed by their holder_angles. The given g are."
+    "The patterns are not used, since they are indexed by their holder_angles. The given g are "
+    "used instead."
 )
 
 
@@ -86,7 +87,7 @@ def read_images(
         raise ValueError(
             f"A series has at most {MAX_IMAGES} images, and this one has {len(signals)}. Small "
             f"steps of tilt add little: give images[::{-(-len(signals) // MAX_IMAGES)}], with "
-            "their notes."
+            "their acquisition parameters."
         )
     names = name_images(signals)
     for signal, name in zip(signals, names, strict=True):
@@ -236,7 +237,7 @@ def refuse_missing(
     remarks = []
     if missing:
         remarks.append(
-            "In a table of notes, the angles are the columns 'alpha', 'beta' and 'g azimuth'."
+            "In an acquisition table, the angles are the columns 'alpha', 'beta' and 'g azimuth'."
         )
     if None in holder.angles:
         remarks += holder.hints
@@ -254,7 +255,7 @@ def refuse_missing(
             f's.metadata.set_item("{scan_state.BEAM_ENERGY}", ...)'
         )
     if missing:
-        request = "The files and the notes of the images are incomplete. Give"
+        request = "The files and the acquisition parameters of the images are incomplete. Give"
         raise ValueError("\n".join([request, *(f"- {phrase}" for phrase in missing), *remarks]))
 
 
@@ -274,7 +275,7 @@ def _warn_of_unused_arrows(names: Sequence[str], g_azimuth: Any) -> None:
     if any(has_arrow):
         warnings.warn(
             f"The g_azimuth of {list_images(names, has_arrow)} is not used, as the patterns give "
-            "the directions of g, and pattern_rotation their sign. To use the noted directions, "
+            "the directions of g, and pattern_rotation their sign. To use the given directions, "
             "leave the patterns out.",
             CalibrationWarning,
             stacklevel=4,

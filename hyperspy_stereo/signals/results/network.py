@@ -60,13 +60,13 @@ class DislocationNetwork(LineSet):
     geometry : {"tiltless", "tilt"}
         How the views were made; :meth:`reproject` needs it.
     incidence : array-like of shape (V, 2), optional
-        Of the views, mrad, in the frame of the images.
+        Incidences of the views, mrad, in the frame of the images.
     image_shape : (H, W), optional
-        Of the views, px.
+        Shape of the views, px.
     to_scan : array-like of shape (2, 3), optional
         Affine map from pixels of the views to pixels of the unrotated scan; identity by default.
     scan_shape : (H, W), optional
-        Of the unrotated scan, px; the area for :attr:`density` (else `image_shape`).
+        Shape of the unrotated scan, px; the area for :attr:`density` (else `image_shape`).
     views : sequence of ViewPoints, optional
         Matched points of each view, for :meth:`disparity_map`; by default the lines as seen there.
     rejected : mapping, optional
@@ -87,13 +87,13 @@ class DislocationNetwork(LineSet):
         return network
 
     def with_min_probability(self, min_probability: float) -> DislocationNetwork:
-        """Return the network of a series with another threshold for its vectors, without a new fit.
+        """Apply another threshold to the Burgers vectors of ``reconstruct_series``, without a fit.
 
         Parameters
         ----------
         min_probability : float
-            Probability from which a line is given its Burgers vector, from 0 to 1. Vectors that
-            were set by hand stay.
+            Lowest probability for which a line is given its Burgers vector, from 0 to 1. Vectors
+            that were set by hand stay.
 
         Examples
         --------
@@ -118,7 +118,7 @@ class DislocationNetwork(LineSet):
         path: str | Path | None = None,
         show_progressbar: bool | None = None,
     ) -> SeriesInspector:
-        """Correct the lines of a series on all its scans or images, and decide their vectors.
+        """Correct the lines and vectors of ``reconstruct_series`` on all its scans or images.
 
         Lines from a segmented detector are corrected on the `StereoPair` of its segments; if they
         were matched, that opens :meth:`edit`.
@@ -140,7 +140,8 @@ class DislocationNetwork(LineSet):
         Raises
         ------
         ValueError
-            If the lines are neither of a series nor of segments, or a scan or image is missing.
+            If the lines come neither from ``reconstruct_series`` nor from segments, or a scan or
+            image is missing.
         """
         from hyperspy_stereo.widgets.inspector.opening import open_inspector
 
@@ -151,7 +152,7 @@ class DislocationNetwork(LineSet):
     ) -> CrystalLines:
         """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`.
 
-        The lines of a series need no `foil`.
+        The lines of ``reconstruct_series`` need no `foil`.
         """
         from hyperspy_stereo.crystallography import crystal_lines
 
@@ -174,9 +175,9 @@ class DislocationNetwork(LineSet):
         Parameters
         ----------
         reference : DislocationNetwork or list of array-like of shape (n, 3), optional
-            The truth, or another result of the same field. Arrays are in :attr:`units`, with x and
-            y as in the scan or as in :attr:`lines`, whichever fits better. A common offset in depth
-            does not count.
+            The truth, or another result of the same field of view. Arrays are in :attr:`units`,
+            with x and y as in the scan or as in :attr:`lines`, whichever fits better. A common
+            offset in depth does not count.
         tolerance : (float, float), optional
             Distances in the image and in depth within which two lines are the same, in
             :attr:`units`. By default 3 px, and 12 % of the extent of the reference in depth.
@@ -216,29 +217,30 @@ class DislocationNetwork(LineSet):
         the number that figures print, and `line` remains the index. A notebook shows the most
         important columns first, with their units.
 
-        A line with a vector has the `plane` of :meth:`dislocation_table`. For a series of images, a
-        vector whose sign is open is given as "±1/2[110]".
+        A line with a Burgers vector has the `plane` of :meth:`dislocation_table`. For a series of
+        images, a vector whose sign is open is given as "±1/2[110]".
         """
         from hyperspy_stereo.crystallography import line_table
 
         return line_table(self, self._frame_of(foil))
 
     def contrast_table(self) -> pd.DataFrame:
-        """Return for each line of a series how each reflection shows it, and its vector.
+        """Return the visibility of each line under each reflection, and its Burgers vector.
 
-        A column for each g says "strong", "visible", "residual" or "invisible", whatever the vector
-        is. A line cannot be judged if it is "overlapped" by another, "not in view", in a "bend
-        contour", in a "faint area" where no line shows, or "unclear".
-        :meth:`evidence_table` is the short form for a paper. `measured` is the g·b that
-        the contrast of that scan alone gives, and `g·b` is that of the line's vector; either is NaN
-        if it is unsure. `probability` is that of the likeliest vector, which is named in `burgers`
-        if it is probable enough and contradicts no junction; else `candidates` lists the likeliest.
-        `doubt` says what speaks against a line. Once a vector was set by hand, `chosen_by` says
-        "hand", "conservation" (it follows from that) or "fit". Once a verdict was given by hand,
-        `overruled` names its column.
+        It needs the lines of ``reconstruct_series``. A column for each g says "strong", "visible",
+        "residual" or "invisible", whatever the vector is. A line cannot be judged if it is
+        "overlapped" by another, "not in view", in a "bend contour", in a "faint area" where no line
+        shows, or "unclear". :meth:`evidence_table` is the short form for a paper. `measured` is the
+        g·b that the contrast of that scan alone gives, and `g·b` is that of the line's vector;
+        either is NaN if it is unsure. `probability` is that of the likeliest vector, which is named
+        in `burgers` if it is probable enough and contradicts no junction; else `candidates` lists
+        the likeliest. `doubt` says why a line is flagged. Once a vector was set by hand,
+        `chosen_by` says "hand", "conservation" (it follows from that) or "fit". Once a visibility
+        was set by hand, `overruled` names its column.
 
         `vectors` is the smallest probable set, and `class` that of :meth:`class_table`, each with a
-        probability. `basis` says whether extinctions decide, or strength and side of the contrast.
+        probability. `basis` says whether the invisibility criterion decides, or strength and side
+        of the contrast.
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
@@ -257,7 +259,7 @@ class DislocationNetwork(LineSet):
         path: str | Path | None = None,
         answers: bool = False,
     ) -> pd.DataFrame:
-        """Return the table of g·b for a paper, with one column for each reflection of a series.
+        """Return the table of g·b for a paper, with one column for each reflection.
 
         Parameters
         ----------
@@ -265,7 +267,7 @@ class DislocationNetwork(LineSet):
             Numbers of the lines, as figures print them; by default all lines.
         indices : sequence of int, optional
             Scans or images that get a column each, counted from 0. By default each known
-            reflection has a column, with the median verdict of its images.
+            reflection has a column, with the median visibility in its images.
         path : str or Path, optional
             A ``.csv`` or ``.tex`` file that receives the table. The LaTeX needs no package.
         answers : bool
@@ -277,8 +279,8 @@ class DislocationNetwork(LineSet):
         pandas.DataFrame
             The number of each `line`; its vector `burgers`, or "undecided", or "none fits"; the
             `probability` of that vector; and entries such as "invisible (0)", which are the
-            verdict on the contrast and the g·b of the vector. An asterisk marks what was set by
-            hand, † a reflection whose images disagree, and ! a verdict that contradicts the
+            visibility of the line and the g·b of the vector. An asterisk marks what was set by
+            hand, † a reflection whose images disagree, and ! a visibility that contradicts the
             vector.
 
         Raises
@@ -295,25 +297,26 @@ class DislocationNetwork(LineSet):
         return tabulate_evidence(self, lines, indices, path, answers)
 
     def class_table(self) -> pd.DataFrame:
-        """Return the `lines`, `length` and `fraction` of each class of Burgers vectors in a series.
+        """Return the `lines`, `length` and `fraction` of each class of Burgers vectors.
 
-        A `class` is such as "<a>", "<c>" and "<c+a>", or "1/2<111>" and "<100>". It is often
-        decided where the vector is not. The last row has the "undecided" lines. The `density` is
-        NaN without a thickness. Lines without depths count with their length in the image, and
-        for the density with 4/π times that. Those of an image that is not placed are left out.
+        It needs the lines of ``reconstruct_series``. A `class` is such as "<a>", "<c>" and "<c+a>",
+        or "1/2<111>" and "<100>". It is often decided where the vector is not. The last row has the
+        "undecided" lines. The `density` is NaN without a thickness. Lines without depths count with
+        their length in the image, and for the density with 4/π times that. Those of an image that
+        is not registered are left out.
         """
         from hyperspy_stereo.crystallography import tabulate_classes
 
         return tabulate_classes(self)
 
     def fault_table(self) -> pd.DataFrame:
-        """Return a row for each fault candidate or boundary that a series of images shows.
+        """Return a row for each stacking fault candidate or boundary in a series of images.
 
-        `kind` is "fault", or "boundary" for a region that crosses the field. Each fault has the
-        `status` "candidate": it is often no stacking fault, or is not at its depth.
-        `x`, `y` and `z` are its middle. Its `area` is that in the image if there are
-        no tilts. `plane` is given where one close-packed plane fits the images. `partials` are the
-        lines along a candidate. :meth:`plot_scans` draws the outlines.
+        `kind` is "fault", or "boundary" for a region that crosses the field of view. Each stacking
+        fault has the `status` "candidate": it is often false, or at a wrong depth. `x`, `y` and `z`
+        are its middle. Its `area` is that in the image if there are no tilts. `plane` is given
+        where one close-packed plane fits the images. `partials` are the lines along a candidate.
+        :meth:`plot_scans` draws the outlines.
         """
         from hyperspy_stereo.crystallography import tabulate_faults
 
@@ -366,7 +369,7 @@ class DislocationNetwork(LineSet):
 
         `kind` is "crossing" if all lines go on with their own vectors and, in a series, without a
         kink. Else it is "Lomer", "Hirth", "glissile", "coplanar" or "<100>", or just "junction" if
-        the crystal has no name for it, or vectors or planes are unsure. A doubtful node of
+        the crystal has no name for it, or vectors or planes are unsure. An uncertain node of
         micrographs, or a knot of more than four arms, is "unresolved". `x`, `y`, `z` and `lines`
         are those of the figures. The product is the lock, the arm along both glide planes, or the
         longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
@@ -377,12 +380,12 @@ class DislocationNetwork(LineSet):
         return junction_table(self._in_space("junction_table()"))
 
     def open_places(self) -> pd.DataFrame:
-        """Return the places at which the network of a series does not conserve b.
+        """Return the dangling ends and unbalanced nodes of a result of ``reconstruct_series``.
 
-        No dislocation ends within a crystal, so a line is missing or wrong at each of them. `x`,
-        `y`, `z` and `lines` are those of the figures. `missing` is the vector of a line that would
-        close the place, leading away from it, or "?". The table follows the corrections that are
-        made in :meth:`inspect`.
+        These do not conserve b. No dislocation ends within a crystal, so a line is missing or wrong
+        at each of them. `x`, `y`, `z` and `lines` are those of the figures. `missing` is the vector
+        of a line that would balance the node, leading away from it, or "?". The table follows the
+        corrections that are made in :meth:`inspect`.
         """
         from hyperspy_stereo.crystallography import open_places
 
@@ -412,7 +415,7 @@ class DislocationNetwork(LineSet):
             `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
             A series calls a node "crossing" if its lines keep their vectors and their directions,
-            and "unresolved" if micrographs leave it doubtful, or show more than four arms.
+            and "unresolved" if micrographs leave it uncertain, or show more than four arms.
 
         Examples
         --------
@@ -428,7 +431,7 @@ class DislocationNetwork(LineSet):
         return network_graph(self._in_space("graph()"), self._frame_of(foil), min_probability)
 
     def planes(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
-        """Return a row for each flat boundary, twin or fault that crosses the images.
+        """Return a row for each flat boundary, twin or stacking fault that crosses the images.
 
         Columns: a point `x`, `y`, `z` in its middle; the unit normal `normal_x`, `normal_y`,
         `normal_z` and its cautious `normal_error`, and the `inclination` to the image plane, in
@@ -459,7 +462,8 @@ class DislocationNetwork(LineSet):
         Parameters
         ----------
         roi : hyperspy.roi.RectangularROI, optional
-            Region of the first image, in x and y of :attr:`points`; by default the whole field.
+            Region of the first image, in x and y of :attr:`points`; by default the whole field of
+            view.
         convergence_angle, collection_angle : float, optional
             Semi-angles of the probe and of the detector in mrad; by default the recorded ones.
         show_progressbar : bool, optional
@@ -609,7 +613,7 @@ class DislocationNetwork(LineSet):
             "burgers", "vectors", "class", or one colour, as in :meth:`plot_overlay`. By default
             it is "burgers", unless sets or classes tell far more lines apart.
         set_aside : bool
-            Whether to draw the lines that were taken for curtains, fringes or particles too.
+            Whether to draw the excluded artefacts too, such as curtains, fringes or particles.
 
         Raises
         ------
@@ -636,12 +640,12 @@ class DislocationNetwork(LineSet):
         indices: Sequence[int] | None = None,
         simulated: bool = False,
     ) -> Figure:
-        """Show some lines of a series under each reflection, with their verdicts and g·b.
+        """Show some lines under each reflection, with their visibility and g·b.
 
         The crops of a row show the same stretch of a line at one scale. Each crop has the range of
-        contrast of its whole image, so that an extinct line stays faint. Two pointers stand beside
-        the line, whose sense runs from the orange pointer to the white one. The texts are those of
-        :meth:`evidence_table`, and their size follows ``rcParams["font.size"]``.
+        contrast of its whole image, so that an invisible line stays faint. Two pointers stand
+        beside the line, whose sense runs from the orange pointer to the white one. The texts are
+        those of :meth:`evidence_table`, and their size follows ``rcParams["font.size"]``.
 
         Parameters
         ----------
@@ -719,13 +723,13 @@ class DislocationNetwork(LineSet):
         return plot_along(self._in_space("plot_along()"), direction, edge_on, colour, ax)
 
     def plot_agreement(self, ax: Axes | None = None) -> Axes:
-        """Draw the check of a series, which tests the depths without a truth.
+        """Draw the validation of ``reconstruct_series``, which tests the depths without a truth.
 
         For scans it is the check by tilting, ``series.agreement``: the depths of the network
-        against those by the tilt. For images it is the check by prediction, ``series.prediction``:
+        against those by the tilt. For images it is the cross-validation, ``series.prediction``:
         how far each left-out image shows the lines from where the others predict them, and from a
-        flat network. A new figure also shows the worst image with both; the axes of the distances
-        are returned.
+        constant-depth baseline. A new figure also shows the worst image with both; the axes of the
+        distances are returned.
 
         Parameters
         ----------

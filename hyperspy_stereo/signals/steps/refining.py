@@ -222,7 +222,7 @@ def check_inputs(scan: Signal2D, lines: DislocationNetwork) -> None:
     if min(scan.data.shape[:2]) < MIN_SCAN_PX:
         raise ValueError(
             f"Lines are refined in scans of at least {MIN_SCAN_PX} x {MIN_SCAN_PX} positions; this "
-            "one is smaller. Scan a larger field."
+            "one is smaller. Scan a larger field of view."
         )
     if lines.scan_shape is not None and tuple(lines.scan_shape) != scan.data.shape[:2]:
         warnings.warn(
@@ -320,7 +320,7 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
     elif result.match.explained < POOR_MATCH:
         message = (
             f"{fact}, which is a poor match: depths and Burgers vectors may be wrong. {to_try} "
-            "Boundaries, dirt and other strong reflections are not simulated."
+            "Boundaries, contamination and other strong reflections are not simulated."
         )
     else:
         return

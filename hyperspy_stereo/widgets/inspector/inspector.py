@@ -64,7 +64,9 @@ TOOLS = {
         "Click where a line begins and where it ends: it follows the line in the image.", 2
     ),
     "delete": Tool("Click a false line.", 1),
-    "restore": Tool("Click a blue line that was set aside, if it is a dislocation.", 1),
+    "restore": Tool(
+        "Click a blue line that was excluded as an artefact, if it is a dislocation.", 1
+    ),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
     "overrule": Tool("Click a crop of the selected line.", 1),
@@ -214,7 +216,8 @@ class Inspector(Editor):
     def draw(self, start: ArrayLike, end: ArrayLike) -> Inspector:
         """Add the line that the scan shows between two positions; warn if its depth is unsure.
 
-        In a series, an end snaps onto an open place that is near, and takes its depth.
+        In a series, an end snaps onto a nearby dangling end or unbalanced node, and takes its
+        depth.
         """
         deleted = []
         for lines, at in self._uses_of("delete"):
@@ -230,7 +233,7 @@ class Inspector(Editor):
         return self._corrected("delete", partial(corrections.delete_line, self._seen), at)
 
     def restore(self, at: ArrayLike) -> Inspector:
-        """Bring back the line at a position that a series of images has set aside.
+        """Bring back a line that was excluded as an artefact, given a position on it.
 
         ``plot_scans(set_aside=True)`` shows these lines. With tilts, ``refine()`` then finds its
         Burgers vector.
@@ -240,7 +243,7 @@ class Inspector(Editor):
             np.hypot(*(trace.points[:, :2] - position[:2]).T).min() for _, trace in restorable
         ]
         if min(distances, default=np.inf) > RADIUS_PX * self._seen.view_geometry.scan_step:
-            raise nothing_near(self._seen, "line that was set aside", position)
+            raise nothing_near(self._seen, "excluded line", position)
         finding, trace = restorable[int(np.argmin(distances))]
         change = Change({self.lines.n_lines: trace})
         return self._corrected("restore", lambda _: change, position, restored=finding)
@@ -284,8 +287,8 @@ class Inspector(Editor):
     def overrule(self, at: ArrayLike, index: int, verdict: str | None) -> Inspector:
         """Say how one scan or image of a series shows a line; its Burgers vector follows at once.
 
-        Tables and figures mark the verdict. It outlasts ``refine()`` and other corrections, which
-        warn if it no longer applies.
+        Tables and figures mark the visibility as set by hand. It outlasts ``refine()`` and other
+        corrections, which warn if it no longer applies.
 
         Parameters
         ----------
@@ -296,13 +299,14 @@ class Inspector(Editor):
         verdict : str or None
             "strong" or "visible" exclude g·b = 0, and "residual" or "invisible" demand it.
             "overlapped", "not in view" and "bend contour" leave g·b open. None restores the
-            measured verdict.
+            measured visibility.
         """
         self._check_index(index, "overrule")
         choices = {each.label: each for each in Verdict} | {None: None}
         if verdict not in list(choices):
             raise ValueError(
-                f"A verdict is one of {', '.join(map(repr, choices))}; {verdict!r} was given."
+                f"verdict, the visibility of the line, is one of {', '.join(map(repr, choices))}; "
+                f"{verdict!r} was given."
             )
         position = checked_position(at)
         self.selected, _ = point_at(self._seen, position)

@@ -49,7 +49,9 @@ REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers ve
 SELECT_HINT = (
     "Click a line in the image, the table or 3D. In the section, drag it to another depth."
 )
-SERIES_HINT = " Click a crop below to overrule its verdict. A line is dotted where it is not seen."
+SERIES_HINT = (
+    " Click a crop below to overrule its visibility. A line is dotted where it is not seen."
+)
 DEPTH_HINT = "Click a point of a line, switch to another {noun}, and click the same point there."
 # The panes fit beside JupyterLab's file browser at 1280 x 800 px. Further room goes to the image.
 WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 834, 48, 112

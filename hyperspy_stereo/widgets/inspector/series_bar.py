@@ -79,9 +79,13 @@ class SeriesBar:
 
     def _build_leads(self) -> widgets.HBox:
         self.next_doubt = widgets.Button(layout=rigid(112))
-        self.next_doubt.tooltip = "Lines and vectors that may be wrong, the longest first"
+        self.next_doubt.tooltip = (
+            "Next line that may be false or have a wrong vector, longest first"
+        )
         self.next_doubt.on_click(self._go_to_next_doubt)
-        self.next_place = widgets.Button(layout=rigid(142), tooltip="Rings mark the open places")
+        self.next_place = widgets.Button(
+            layout=rigid(142), tooltip="Next dangling end or unbalanced node; rings mark them"
+        )
         self.next_place.on_click(self._go_to_next_place)
         self.difference = widgets.Checkbox(description="Difference", indent=False, layout=rigid(86))
         self.difference.tooltip = "A missing line is dark, and a false line is bright"
@@ -128,10 +132,10 @@ class SeriesBar:
         if lines is not self._shown:
             self._shown, self._shown_row = lines, None
             self._doubts = find_doubtful_lines(lines)
-            self.next_doubt.description = f"Next doubt ({len(self._doubts)})"
+            self.next_doubt.description = f"Flagged lines ({len(self._doubts)})"
             self.next_doubt.disabled = not self._doubts
             n_open = len(find_open_nodes(lines))
-            self.next_place.description = f"Next open place ({n_open})"
+            self.next_place.description = f"Unbalanced nodes ({n_open})"
             self.next_place.disabled = n_open == 0
         self._show_heads(self._inspector._scan_index)
         self.other.index, self.other.disabled = 0, number is None or not self._vectors
@@ -185,13 +189,13 @@ class SeriesBar:
         nodes = find_open_nodes(lines)
         self._place = (self._place + 1) % len(nodes)
         place = lines.open_places().iloc[self._place]
-        text = f"Open place {self._place + 1} of {len(nodes)}: "
+        text = f"Dangling end or unbalanced node {self._place + 1} of {len(nodes)}: "
         if len(place.lines) == 1:
             text += f"line {place.lines[0]} ends within the crystal."
         else:
             text += f"the vectors of the lines {', '.join(map(str, place.lines))} do not add up."
         if place.missing != "?":
-            text += f" A line with {place.missing} that leads away from here would close it."
+            text += f" A line with {place.missing} that leads away from here would balance it."
         self._on_place(nodes[self._place].points[0], text)
 
 

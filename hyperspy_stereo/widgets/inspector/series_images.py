@@ -67,7 +67,7 @@ def first_of_images(
     if not isinstance(signals, Sequence | Path):
         raise TypeError(
             f"Give the list of the {len(record['names'])} loaded images that reconstruct_series() "
-            "got, or their folder or table of notes: network.inspect(images)."
+            "got, or their folder or acquisition table: network.inspect(images)."
         )
     detector_radius = 1.0
     if record.get("collection_angle") and record.get("convergence_angle"):

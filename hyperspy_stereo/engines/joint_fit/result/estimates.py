@@ -68,8 +68,8 @@ def warn_if_poor(network: LineSet) -> bool:
     recall = series_record(network)["estimated_recall"]
     if recall < POOR_RECALL:
         warnings.warn(
-            f"The scans together are estimated to give only {recall:.0%} of the length at its "
-            "depth. Check the crystal and the beam energy, and look at the difference in "
+            f"The scans together are estimated to give only {recall:.0%} of the length at the "
+            "correct depth. Check the crystal and the beam energy, and look at the difference in "
             "network.inspect(scans). A further strong reflection or a higher dose would help.",
             ImageQualityWarning,
             stacklevel=3,
