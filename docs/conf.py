@@ -1,6 +1,7 @@
 """Sphinx configuration; everything builds offline, and is read offline."""
 
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -84,6 +85,13 @@ def generate_tables(app, docname, source):
     source[0] = insert_tables(source[0])
 
 
+def link_tutorials(app, docname, source):
+    """Adapt the links of a tutorial, which are written for its place in the checkout."""
+    if docname.startswith("notebooks/"):
+        text = source[0].replace("](../docs/", "](../")
+        source[0] = re.sub(r"\]\((\w+)\.ipynb\)", r"](\1)", text)
+
+
 def describe_page(env, page, current_page):
     """Return the name and title of a page, and its subpages if the reader is among them."""
     subpages = [name for name in env.toctree_includes.get(page, []) if not name.startswith("api/")]
@@ -104,5 +112,6 @@ def list_pages(app, pagename, templatename, context, doctree):
 def setup(app):
     app.connect("html-page-context", list_pages, priority=400)  # before the theme's own
     app.connect("source-read", generate_tables)
+    app.connect("source-read", link_tutorials)
     app.connect("doctree-read", caption_pictures)
     app.connect("env-updated", drop_widget_scripts)
