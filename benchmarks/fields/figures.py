@@ -5,6 +5,7 @@
 FOLDER has a `score.py`, and a folder for each figure with its panels, `notes.csv` and
 `reference.json`. Of the reference, the reconstruction gets only the crystal and the mode, and with
 --clicked the corresponding points. False lines are not scored: look at the overlays of --out.
+The defects whose vector or family the authors stated themselves are also scored apart.
 """
 
 from __future__ import annotations
@@ -92,9 +93,11 @@ def main() -> None:
     warnings.simplefilter("ignore")
     scorer = runpy.run_path(str(options.folder / "score.py"))
 
-    total = Counter()
+    total, of_stated = Counter(), Counter()
     for path in sorted(options.folder.glob("*/reference.json")):
         reference = json.loads(path.read_text(encoding="utf-8"))
+        defects = [each for each in reference["defects"] if each["basis"] == "authors"]
+        stated = reference | {"defects": defects}
         figure = path.parent
         points = {}
         if options.clicked:
@@ -108,8 +111,11 @@ def main() -> None:
         except ValueError as refusal:
             print(f"{figure.name} is refused: {refusal}")
             total += scorer["score"](reference, [])
+            of_stated += scorer["score"](stated, [])
             continue
-        counts = scorer["score"](reference, list_lines(network), list_transforms(network))
+        lines = list_lines(network)
+        counts = scorer["score"](reference, lines, list_transforms(network))
+        of_stated += scorer["score"](stated, lines)
         print(f"{figure.name}: {scorer['summary'](counts)}", flush=True)
         total += counts
         if options.out:
@@ -117,6 +123,8 @@ def main() -> None:
             network.save(options.out / f"{figure.name}.npz")
             network.plot_scans(numbers=False).savefig(options.out / f"{figure.name}.png", dpi=150)
     print(f"processor time: {time.process_time():.0f} s")
+    # The summary begins with the placed panels, which do not depend on the defects.
+    print("stated by the authors:", scorer["summary"](of_stated).partition("wrong), ")[2])
     print(scorer["summary"](total))
 
 
