@@ -24,7 +24,7 @@ def test_a_study_can_be_imported(subject, study):
 
 def test_the_pages_name_studies_that_exist():
     docs = Path(__file__).parents[2] / "docs"
-    for page in [*docs.glob("*.md"), *docs.glob("measured/*.txt")]:
+    for page in [*docs.rglob("*.md"), *docs.glob("measured/*.txt")]:
         text = page.read_text(encoding="utf-8")
         for subject, study in re.findall(r"-m benchmarks ([a-z]+) ?([a-z][a-z-]+)?", text):
             if subject == "fetch":  # no study
