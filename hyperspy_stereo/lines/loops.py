@@ -60,7 +60,7 @@ class SmallLoops:
         depth. Its error was measured on simulations, and is NaN for lines that are neither from a
         scan nor fitted to tilted images.
     mean_diameter : (float, float)
-        Its error covers the few loops of a field, and the error that their diameters share.
+        Its error covers the few loops in a field of view, and the error that their diameters share.
     number_density : (float, float)
         Found loops per volume, in m^-3 or px^-3. It is a lower bound, as faint loops and those
         below two scan steps are missed; its error covers their number and the thickness.

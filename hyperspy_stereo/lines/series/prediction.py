@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
-CHECK = "The check by prediction"  # begins a warning
+CHECK = "The cross-validation"  # begins a warning
 MIN_IMAGES = 3  # two give the depths, and the third tests them
 MIN_POINTS = 20  # in all images together, for a verdict
 MIN_POINTS_PER_IMAGE = 8  # for the distance of one image
@@ -30,7 +30,7 @@ FIGURES = ("tolerance", "reproduced", "at_depth", "axis_error", "confirmed", "n_
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Prediction:
-    """Where S images show N points of the lines, and where the other images predict them.
+    """The cross-validation: where S images show N points, and where the other images predict them.
 
     Each image is left out in turn, and the lines are found anew in the other images. The
     three positions of a point lie on one normal of its line.
@@ -46,21 +46,22 @@ class Prediction:
     seen : (N, 2) ndarray
         x and y of the point across the line at which the image shows the line.
     flat : (N, 2) ndarray
-        x and y of the same point of a network that is flattened into the middle plane of the foil.
+        x and y of the same point in the constant-depth baseline, which is the network flattened
+        into the middle plane of the foil.
     steps : (S,) ndarray
         Size of a pixel of each image in nm.
     is_mirrored : bool
-        Whether the noted indices are those of the mirror image, as after a reversed holder. That
+        Whether the given indices are those of the mirror image, as after a reversed holder. That
         predicts the images equally well, but fails the check.
     tolerance : float
         Distance in nm by which an image may show its lines beside their cores.
     reproduced : float
         Fraction of the predicted lines that the lines from all images have too, at that depth.
     at_depth : float
-        Fraction of the detected length that is expected at its depth, by the stated errors.
+        Fraction of the detected length that is expected at the correct depth, by the stated errors.
         After a fit of the contrast, it is the fraction that the fitted lines contain.
     axis_error : float
-        Angle in degrees by which the lines have rotated the noted axis of the holder, clockwise.
+        Angle in degrees by which the lines have rotated the given axis of the holder, clockwise.
         The last four are NaN in results of version 0.6.
     confirmed : float
         Fraction of the lines from all images that are among the predicted ones. The others may be
@@ -90,7 +91,7 @@ class Prediction:
 
     @property
     def flat_distance(self) -> float:
-        """Median distance of the seen points from those of the flat network, in nm."""
+        """Median distance of the seen points from the constant-depth baseline, in nm."""
         return _median(distances_from_seen(self, self.flat))
 
     @property
@@ -124,14 +125,14 @@ class Prediction:
         return medians
 
     def __repr__(self) -> str:
-        return f"<Check by prediction, {describe_prediction(self)}>"
+        return f"<Cross-validation, {describe_prediction(self)}>"
 
 
 def _judge(prediction: Prediction) -> tuple[bool | None, str]:
     """Return the verdict, and its reason unless the two distances are that."""
     n_images = np.fmin(len(prediction.steps), prediction.n_views)
     if prediction.is_mirrored:
-        return False, "the noted indices fit the mirror image, as after a reversed holder"
+        return False, "the given indices fit the mirror image, as after a reversed holder"
     if n_images < MIN_IMAGES:
         is_repeated = len(prediction.steps) >= MIN_IMAGES
         return None, f"it needs a third {'tilt' if is_repeated else 'image'}"
@@ -220,7 +221,7 @@ def describe_prediction(prediction: Prediction) -> str:
         return f"{VERDICTS[verdict]}: {reason}"
     text = (
         f"{VERDICTS[verdict]}: left-out images show the lines {prediction.distance:.1f} nm from "
-        f"the prediction, and {prediction.flat_distance:.1f} nm from a flat network"
+        f"the prediction, and {prediction.flat_distance:.1f} nm from the constant-depth baseline"
     )
     return f"{text}; {reason}" if reason else text
 
