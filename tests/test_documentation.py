@@ -149,7 +149,7 @@ REPEATED_CELLS = {
         "After tuning": [[Cell(TUNED, "defects found", (0,)), Cell(TUNED, "agree")]],
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
-        "Ion damage": [
+        "Many loops": [
             [percent("irradiated lamellae", RECALL), percent("**Measured:** single", "result", 1)]
         ],
         "Most junctions": [
