@@ -108,9 +108,10 @@ notebook-tests: $(READY)
 		--ignore-glob='notebooks/07_*' tests/browser tests/test_documented_commands.py notebooks
 
 lab: $(READY)
-	@# With this PATH, a notebook finds the command hyperspy-stereo.
+	@# With this PATH, a notebook finds the command hyperspy-stereo. The tutorials link to docs/.
 	PATH="$(CURDIR)/$(VENV)/bin:$$PATH" \
-		$(VENV)/bin/jupyter lab --notebook-dir=notebooks $(if $(filter 0,$(shell id -u)),--allow-root)
+		$(VENV)/bin/jupyter lab --notebook-dir=. notebooks/00_start_here.ipynb \
+		$(if $(filter 0,$(shell id -u)),--allow-root)
 
 docs: $(READY)
 	@# The notebooks are run, for their live views; that takes some minutes.

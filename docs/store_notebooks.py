@@ -24,7 +24,7 @@ MAX_PNG_BYTES = 24_000
 OVERWRITTEN = re.compile(r"[^\n]*\r(?!\n)")  # earlier states of a progress bar or a clock
 MAX_SIZE_PX = (960, 560)
 MAX_PORTRAIT_SIZE_PX = (560, 960)
-JPEG_QUALITY = 68
+JPEG_QUALITY = 60
 CELL_TIMEOUT_S = 600
 
 
@@ -53,7 +53,7 @@ def compress_picture(output: nbformat.NotebookNode) -> None:
         return
     max_size = MAX_PORTRAIT_SIZE_PX if picture.height > picture.width else MAX_SIZE_PX
     picture.thumbnail(max_size, Image.Resampling.LANCZOS)
-    picture.save(compressed, "JPEG", quality=JPEG_QUALITY, optimize=True)
+    picture.save(compressed, "JPEG", quality=JPEG_QUALITY, optimize=True, progressive=True)
     del output.data["image/png"]
     output.metadata.pop("image/png", None)
     output.data["image/jpeg"] = base64.b64encode(compressed.getvalue()).decode("ascii")
