@@ -5,7 +5,7 @@ A page asks for a table by the comment ``<!-- generated: NAME -->``.
 
 import argparse
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from fractions import Fraction
 from math import lcm
 
@@ -47,11 +47,16 @@ def write_command_options() -> str:
     return "\n".join(lines)
 
 
+def join_indices(indices: Iterable[int | Fraction]) -> str:
+    """Return Miller indices with true minus signs, at which a line does not break."""
+    return "".join(map(str, indices)).replace("-", "−")
+
+
 def format_plane(hkl: tuple[int, ...], is_hexagonal: bool) -> str:
     """Return a family of planes, such as {111} or {10-11}."""
     if is_hexagonal:
         hkl = (hkl[0], hkl[1], -hkl[0] - hkl[1], hkl[2])
-    return "{" + "".join(map(str, hkl)) + "}"
+    return "{" + join_indices(hkl) + "}"
 
 
 def format_direction(uvw: tuple[Fraction, ...], is_hexagonal: bool) -> str:
@@ -60,7 +65,7 @@ def format_direction(uvw: tuple[Fraction, ...], is_hexagonal: bool) -> str:
         u, v, w = uvw
         uvw = ((2 * u - v) / 3, (2 * v - u) / 3, -(u + v) / 3, w)
     denominator = lcm(*(index.denominator for index in uvw))
-    indices = "".join(str(index * denominator) for index in uvw)
+    indices = join_indices(index * denominator for index in uvw)
     return f"⟨{indices}⟩" if denominator == 1 else f"1/{denominator}⟨{indices}⟩"
 
 

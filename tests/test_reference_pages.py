@@ -23,7 +23,7 @@ def read_reference(name: str) -> str:
 
 def test_the_api_has_every_signal():
     signals = yaml.safe_load((PACKAGE / "hyperspy_extension.yaml").read_text("utf-8"))["signals"]
-    listed = re.findall(r"^   (?:\w+\.)*(\w+)$", read_reference("api"), re.MULTILINE)
+    listed = re.findall(r"^   ~?(?:\w+\.)*(\w+)$", read_reference("api"), re.MULTILINE)
     assert {name.removeprefix("Lazy") for name in signals} <= set(listed)
 
 
@@ -38,7 +38,7 @@ def test_every_preset_crystal_is_listed_with_its_slip_systems():
     page = read_reference("crystals")
     assert all(f'`"{crystal.name}"`' in page for crystal in PRESETS.values())
     assert "1/2⟨110⟩ on {111}" in page
-    assert "1/3⟨2-1-13⟩ on {10-11}, {11-22}" in page
+    assert "1/3⟨2−1−13⟩ on {10−11}, {11−22}" in page
 
 
 @pytest.mark.parametrize("command", ["demo", "scan", "series", "pair", "batch"])
