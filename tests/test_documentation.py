@@ -70,6 +70,7 @@ REFINED = "ten ordinary scans"
 EIGHT_IMAGES = "16 own foils"
 UNSEEN = "first measurement"
 TUNED = "after tuning on"
+STATED = "in the seven figures"
 
 
 @dataclass(frozen=True)
@@ -147,6 +148,13 @@ REPEATED_CELLS = {
         ],
         "nine unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
         "After tuning": [[Cell(TUNED, "defects found", (0,)), Cell(TUNED, "agree")]],
+        "their authors state": [
+            [
+                Cell(STATED, "defects found", (1,)),
+                Cell(STATED, "agree"),
+                Cell(STATED, "contradict"),
+            ]
+        ],
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
         "Many loops": [
