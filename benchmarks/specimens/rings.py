@@ -9,41 +9,38 @@ specimens with loops, precipitates or ion damage are used.
 from __future__ import annotations
 
 import argparse
-import json
 import warnings
-from pathlib import Path
 
+import hyperspy.api as hs
 import numpy as np
 from scipy.spatial import cKDTree
 from sklearn.linear_model import LogisticRegression
 
-from benchmarks.fields.calibration import reconstruct_field
+from benchmarks.fitting import TooFewScenesError, print_fit
 from benchmarks.scans.series_scores import is_shared
-from benchmarks.specimens.ground import KINDS, plan_specimen, specimen_path
+from benchmarks.specimens.development import N_SPECIMENS, Result, load_specimens
 from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
-from hyperspy_stereo.engines.multiview.geometry import Geometry
-from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
-from hyperspy_stereo.engines.multiview.specimen.habits import Habits
-from hyperspy_stereo.engines.multiview.specimen.ring_evidence import Cues, measure_cues
+from hyperspy_stereo.engines.multiview.specimen.ring_evidence import (
+    CUE_WEIGHTS,
+    OFFSET,
+    Cues,
+    measure_cues,
+)
 from hyperspy_stereo.engines.multiview.specimen.rings import fit_rings
-from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 
-N_SPECIMENS = 40
 FEATURES = {"loops", "precipitates", "damage"}
 MIN_DISTANCE_NM = 6.0
 DISTANCE_RADII = 0.5
 PRIOR_VARIANCE = 0.3  # of the weight of a cue that has a variance of 1
 
 
-def label_rings(geometry: Geometry, noted: Orientations, path: Path) -> tuple[np.ndarray, ...]:
-    """Return the cues (n, cues) of the rings in the first image, and which of them are loops."""
-    truths = json.loads(path.read_text(encoding="utf-8"))["truths"]
-    placed = noted.select(geometry.notes_of)
-    habits = Habits.of_crystal(placed.foils, placed.crystal_to_foil)
-    features = read_views(geometry, None)
+def label_rings(result: Result) -> np.ndarray:
+    """Return a row for each ring in the first image: its cues, and whether it is a loop."""
+    geometry, features, truths = result.geometry, result.features, result.truths
+    habits = result.survey.habits
     rings = fit_rings(geometry, [each.loops for each in features], habits)
     if not rings:
-        return np.zeros((0, len(Cues._fields))), np.zeros(0, bool)
+        return np.zeros((0, len(Cues._fields) + 1))
     cues = np.transpose(measure_cues(rings, geometry, features, habits.g_azimuths))
 
     camera = geometry.cameras_nm[0]
@@ -56,30 +53,30 @@ def label_rings(geometry: Geometry, noted: Orientations, path: Path) -> tuple[np
     is_loop = distances < np.maximum(MIN_DISTANCE_NM, DISTANCE_RADII * radii)
     points = np.column_stack([positions, in_foil @ beam_directions(camera)])
     is_known = is_shared(points, truths[:1])
-    return cues[is_known], is_loop[is_known]
+    return np.column_stack([cues, is_loop])[is_known]
 
 
-def fit_weights(cues: np.ndarray, is_loop: np.ndarray) -> tuple[np.ndarray, float]:
+def fit_weights(rows: np.ndarray) -> np.ndarray:
     """Return the weights and the offset of a regression in which both kinds count alike."""
+    cues, is_loop = rows[:, :-1], rows[:, -1].astype(bool)
+    if is_loop.all() or not is_loop.any():
+        raise TooFewScenesError("The fit needs both loops and other rings: take more specimens.")
     scales = cues.std(axis=0)
     model = LogisticRegression(C=PRIOR_VARIANCE, class_weight="balanced")
     model.fit(cues / scales, is_loop)
-    return model.coef_[0] / scales, float(model.intercept_[0])
+    return np.append(model.coef_[0] / scales, model.intercept_)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--specimens", type=int, default=N_SPECIMENS)
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
-    labelled = []
-    for number in range(parser.parse_args().specimens):
-        if FEATURES & set(KINDS[plan_specimen(number)[0]].features):
-            path = specimen_path("development", number)
-            geometry, noted, _ = reconstruct_field(path, tuple(range(8)))
-            if geometry.images[0] == 0:  # the truth is in the frame of that image
-                labelled.append(label_rings(geometry, noted, path))
-    weights, offset = fit_weights(*map(np.concatenate, zip(*labelled, strict=True)))
-    print(f"CUE_WEIGHTS = np.array({weights.round(1).tolist()})\nOFFSET = {offset:.1f}")
+    scenes = [label_rings(result) for result in load_specimens(options.specimens, FEATURES)]
+    names = [f"CUE_WEIGHTS, {cue}" for cue in Cues._fields]
+    present = dict(zip(names, CUE_WEIGHTS, strict=True)) | {"OFFSET": OFFSET}
+    print_fit(present, fit_weights, scenes, "rings")
 
 
 if __name__ == "__main__":

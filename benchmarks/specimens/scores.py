@@ -49,29 +49,41 @@ class Comparison:
         lines = [each for each in self.first["lines"] if each["kind"] == kind]
         return [(np.array(each["points_nm"]), np.array(each["burgers_uvw"])) for each in lines]
 
-    def count_loops(self) -> tuple[Counter, list[float]]:
-        """Return the counts of loops, and the logarithm of each diameter over the true one."""
-        loops = self.network.small_loops()
-        rings = [self.points[self.network.line_index == line] for line in loops.lines]
+    def match_loops(self) -> tuple[list[tuple[int | None, np.ndarray, np.ndarray]], Counter]:
+        """Return the true loops, and the counts of the reported and the false ones.
+
+        Each true loop has the line that follows it or None, its points and its vector.
+        """
+        lines = self.network.small_loops().lines
+        rings = [self.points[self.network.line_index == line] for line in lines]
         trees = [cKDTree(ring / self.scale) for ring in rings]
-        is_false = np.array([is_shared(ring, self.sharing).all() for ring in rings], bool)
-        counts, errors = Counter(reported=int(is_false.sum())), []
+        is_reported = np.array([is_shared(ring, self.sharing).all() for ring in rings], bool)
+        is_false, matches = is_reported.copy(), []
         for points, burgers in self.true_lines("loop"):
             covered = [np.mean(tree.query(points / self.scale)[0] < 1) for tree in trees]
             is_false &= np.less(covered, MIN_COVERED / 2)
-            if not is_shared(points, self.sharing).all():
-                continue
+            if is_shared(points, self.sharing).all():
+                is_found = max(covered, default=0) >= MIN_COVERED
+                matches.append((lines[np.argmax(covered)] if is_found else None, points, burgers))
+        return matches, Counter(reported=int(is_reported.sum()), false=int(is_false.sum()))
+
+    def count_loops(self) -> tuple[Counter, list[float]]:
+        """Return the counts of loops, and the logarithm of each diameter over the true one."""
+        loops = self.network.small_loops()
+        diameters = dict(zip(loops.lines, loops.diameters, strict=True))
+        matches, counts = self.match_loops()
+        errors = []
+        for line, points, burgers in matches:
             diameter = len(points) / np.pi
             size = "large" if diameter >= LARGE_LOOP_NM else "small"
             counts[size] += 1
-            if max(covered, default=0) >= MIN_COVERED:
-                best = np.argmax(covered)
-                uvw = self.uvw[self.network.line_index == loops.lines[best]][:1]
+            if line is not None:
+                uvw = self.uvw[self.network.line_index == line][:1]
                 counts[f"{size} found"] += 1
                 counts[f"{size} given"] += bool(np.isfinite(uvw).all())
                 counts[f"{size} right"] += bool(match_up_to_sign(uvw, burgers[None]).any())
-                errors.append(float(np.log(loops.diameters[best] / diameter)))
-        return counts + Counter(false=int(is_false.sum())), errors
+                errors.append(float(np.log(diameters[line] / diameter)))
+        return counts, errors
 
     def count_sheets(self) -> Counter:
         """Return the counts of faults and their partials, and of the lines of another grain."""

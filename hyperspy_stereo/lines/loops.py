@@ -39,7 +39,9 @@ MAX_DIAMETER_PX = 11.0
 # `python -m benchmarks loops development`.
 DIAMETER_ERROR = 0.34
 MEAN_DIAMETER_ERROR = 0.21
-# The same for the rings of tilted images; `python -m benchmarks specimens accuracy` tests them.
+# The same for the rings of tilted images: `python -m benchmarks specimens loop-sizes` fits the next
+# three. The error of the mean is kept above its fit, which rests on the same few specimens as the
+# correction of the radii.
 RING_DIAMETER_ERROR = 0.18
 MEAN_RING_DIAMETER_ERROR = 0.08
 PLANE_ERROR_DEG = 7.0  # of a ring whose plane is given

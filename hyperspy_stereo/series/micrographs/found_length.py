@@ -16,7 +16,8 @@ from hyperspy_stereo.lines.series.findings import (
 from hyperspy_stereo.lines.series.record import series_of, series_record
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
-# From the development specimens. Where curves stay unexplained, more are not even detected.
+# `python -m benchmarks specimens found-length` fits the next six.
+# Where curves stay unexplained, more are not even detected.
 BALANCED_COVERAGE = 0.955  # at which false and missing length cancel
 COVERAGE_EXPONENT = 3.0
 FOUND_LOOP_FRACTION = 0.5  # of the length of all loops
@@ -24,7 +25,7 @@ FOUND_LOOP_FRACTION = 0.5  # of the length of all loops
 MIN_ERROR = 0.16
 CORRECTION_ERROR = 0.4  # of the logarithm of the correction
 ASIDE_ERROR = 0.4  # of the fraction that was set aside, as like lines may be kept
-# Beyond these, the interval is withheld:
+# Beyond these chosen limits, the interval is withheld:
 MIN_COVERAGE = 0.7
 MAX_FRACTION_ASIDE = 0.5
 
@@ -34,18 +35,28 @@ def note_found_length(network: DislocationNetwork, includes_depthless: bool) -> 
     record = series_record(network)
     coverage = 1.0 if includes_depthless else record["coverage"]
     fraction_aside = measure_fraction_aside(network)
-    is_loop = np.isin(line_roles(network), LOOPS)[network.line_index]
-    in_loops = np.average(is_loop, weights=point_lengths(network.points, network.line_index))
-    traced = min(coverage / BALANCED_COVERAGE, 1.0) ** COVERAGE_EXPONENT
-    traced /= 1 + in_loops * (1 / FOUND_LOOP_FRACTION - 1)
-    errors = MIN_ERROR, CORRECTION_ERROR * np.log(traced), ASIDE_ERROR * fraction_aside
-    record = record | {"length_error": float(np.linalg.norm(errors))}
+    traced, error = estimate_traced(coverage, measure_fraction_in_loops(network), fraction_aside)
+    record = record | {"length_error": error}
 
     if reason := _explain_withholding(network, coverage, fraction_aside):
         record["why_no_interval"] = reason
     elif visible := visible_fraction_of(network):
         record["found_fraction"] = float(visible * traced)
     network.note(Series=record)
+
+
+def measure_fraction_in_loops(network: DislocationNetwork) -> float:
+    """Return the fraction of the length of a network that is in fitted loops."""
+    is_loop = np.isin(line_roles(network), LOOPS)[network.line_index]
+    return float(np.average(is_loop, weights=point_lengths(network.points, network.line_index)))
+
+
+def estimate_traced(coverage: float, in_loops: float, fraction_aside: float) -> tuple[float, float]:
+    """Return the fraction of the visible length that is traced, and its relative error."""
+    traced = min(coverage / BALANCED_COVERAGE, 1.0) ** COVERAGE_EXPONENT
+    traced /= 1 + in_loops * (1 / FOUND_LOOP_FRACTION - 1)
+    errors = MIN_ERROR, CORRECTION_ERROR * np.log(traced), ASIDE_ERROR * fraction_aside
+    return traced, float(np.linalg.norm(errors))
 
 
 def _explain_withholding(

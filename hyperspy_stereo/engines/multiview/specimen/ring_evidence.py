@@ -60,7 +60,7 @@ class Cues(NamedTuple):
     size: np.ndarray
 
 
-# For as many loops as other rings; printed by `python -m benchmarks specimens rings`.
+# For as many loops as other rings; fitted by `python -m benchmarks specimens rings`.
 CUE_WEIGHTS = np.array([2.0, -0.4, -3.4, -6.8, 4.0, 1.5])
 OFFSET = -5.5
 

@@ -19,9 +19,11 @@ SHAPE_DEGREES_OF_FREEDOM = 4
 SHOWN_WEIGHT = 0.6  # of the U-Net's log odds in one view
 MISSING_LOG_ODDS = -1.0  # that g·b is not 0 in a view without the ellipse
 MIN_RADIUS_PX = 1.5
+# `python -m benchmarks specimens loop-sizes` fits the next four. The trust is kept below its fit,
+# under which the habits that are given are right less often than they state.
 TRUSTED_RADII_PX = 1.5, 6.0  # up to which a habit says nothing, and from which it says most
 MAX_TRUST = 0.96
-# From the radius of the ellipses to the true one, on development specimens:
+# From the radius of the ellipses to the true one:
 RADIUS_FACTOR = 1.08
 RADIUS_OFFSET_PX = 0.45
 MIN_SEPARATION_RADII = 0.6  # between the centres of two loops of about one size
