@@ -33,7 +33,7 @@ STORED_FUNCTIONS = (
     "lines.detection.neural_detector.detect_image",
     "lines.detection.polarity.find_polarity",
     "lines.fit.refine.refine_lines",
-    "lines.matching.match.match_views",
+    "engines.matching.match.match_views",
     "engines.multiview.notes.indexings.find_indexings",
     "engines.multiview.posing.axis.fit_holder_axis",
     "engines.multiview.posing.placing.place_views",
@@ -100,7 +100,8 @@ class ResultStore:
 
     def wrap(self, function, name: str):
         """Return a function that takes its result from the store where that is safe."""
-        own_tests = f"tests/{name.partition('.')[0]}/"
+        folder = name.removeprefix("engines.").partition(".")[0]
+        own_tests = f"tests/{folder}/"
 
         @wraps(function)
         def stored(*args, **kwargs):

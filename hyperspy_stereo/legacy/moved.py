@@ -46,23 +46,24 @@ MOVED = {
     "geometry.incidence": "geometry.views",
     "geometry.parallax": "geometry.views",
     "geometry.triangulation": "geometry.views",
-    "lines.appearance": "lines.matching.appearance",
-    "lines.binning": "lines.matching.binning",
+    "lines.appearance": "engines.matching.appearance",
     "lines.boundaries": "image.boundaries",
-    "lines.combining": "lines.matching.combining",
-    "lines.confidence": "lines.matching.confidence",
+    "lines.combining": "engines.matching.combining",
+    "lines.confidence": "engines.matching.confidence",
     "lines.detector_weights": "lines.detection.detector_weights",
-    "lines.disparity": "lines.matching.disparity",
+    "lines.disparity": "engines.matching.disparity",
     "lines.fit.curves": "legacy.curve_fit",
     "lines.formats": "crystallography.formats",
     "lines.formats.lattice": "crystallography.formats.lattice",
     "lines.formats.ovito": "crystallography.formats.ovito",
     "lines.formats.paradis": "crystallography.formats.paradis",
-    "lines.joining": "lines.matching.joining",
+    "lines.joining": "engines.matching.joining",
     "lines.light_field": "engines.light_field",
     "lines.light_field.field_map": "lines.record.field_map",
     "lines.line_width": "lines.detection.line_width",
     "lines.linking": "tracking.lines",
+    "lines.matching.binning": "lines.binning",
+    "lines.matching.tracing": "lines.tracing",
     "lines.network": "signals.results.network",
     "lines.network.drawn_along": "lines.line_set.drawn_along",
     "lines.network_detector": "lines.detection.neural_detector",
@@ -71,7 +72,7 @@ MOVED = {
     "lines.published_network": "legacy.scm_net",
     "lines.ridge_detector": "image.ridge_detector",
     "lines.ridge_detector.despike": "image.bad_pixels.despike",
-    "lines.shared_lines": "lines.matching.shared_lines",
+    "lines.shared_lines": "engines.matching.shared_lines",
     "lines.source_images": "lines.record.source_images",
     "lines.structure": "crystallography.structure",
     "lines.structure.boundary_fit": "crystallography.structure.boundary_fit",
@@ -79,13 +80,12 @@ MOVED = {
     "lines.structure.nodes": "crystallography.structure.nodes",
     "lines.structure.planes": "crystallography.structure.planes",
     "lines.structure.shapes": "crystallography.structure.shapes",
-    "lines.subpixel": "lines.matching.subpixel",
-    "lines.tracing": "lines.matching.tracing",
+    "lines.subpixel": "engines.matching.subpixel",
     "lines.trust": "lines.detection.trust",
     "lines.unet": "neural.unet",
     "loading": "signals.loading",
     "matching": "lines",
-    "matching.descriptor": "lines.matching.appearance",
+    "matching.descriptor": "engines.matching.appearance",
     "matching.joint_fit": "lines.fit",
     "matching.joint_fit.curve_basis": "legacy.spline_curves",
     "matching.joint_fit.fitted_curves": "legacy.curve_fit",
@@ -126,7 +126,7 @@ MOVED = {
     "results.depth_blur": "particles.distribution.depth_uncertainty",
     "results.depth_inverse": "particles.distribution.depth_uncertainty",
     "results.first_peak": "particles.distribution.first_peak",
-    "results.joined": "lines.matching.combining",
+    "results.joined": "engines.matching.combining",
     "results.line_evidence": "crystallography.evidence",
     "results.measuring": "lines.measuring",
     "results.pair_counts": "particles.distribution.pair_counts",
@@ -208,6 +208,9 @@ RELOCATED = {
     "kernel_cache": "runtime.kernel_cache",
     "lazy": "runtime.lazy",
     "light_field": "engines.light_field",
+    "lines.boundary_lines": "engines.matching.boundary_lines",
+    "lines.matching": "engines.matching",
+    "lines.reconstruction": "engines.matching.reconstruction",
     "multiview": "engines.multiview",
     "progress": "runtime.progress",
     "provenance": "records.provenance",
@@ -223,10 +226,13 @@ class RelocatedModules(MetaPathFinder, Loader):
     """Finds modules by their old name, and hands out the very modules of their new place."""
 
     def find_spec(self, fullname: str, path: Any, target: Any = None) -> ModuleSpec | None:
-        first, dot, rest = fullname.removeprefix(PACKAGE).partition(".")
-        if not fullname.startswith(PACKAGE) or first not in RELOCATED:
+        if not fullname.startswith(PACKAGE):
             return None
-        new = PACKAGE + RELOCATED[first] + dot + rest
+        name = fullname.removeprefix(PACKAGE)
+        old = next((each for each in RELOCATED if f"{name}.".startswith(f"{each}.")), None)
+        if old is None:
+            return None
+        new = PACKAGE + RELOCATED[old] + name.removeprefix(old)
         if importlib.util.find_spec(new) is None:
             return None
         return ModuleSpec(fullname, self, loader_state=new)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.lines.matching.match import check_inputs
+from hyperspy_stereo.engines.matching.match import check_inputs
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.runtime.superseded import warn_superseded
 

@@ -1,4 +1,4 @@
-"""Dislocation lines: detect, trace, match, combine, fit; and the network that comes out."""
+"""Dislocation lines: their detection in images, and lines in space with all that they carry."""
 
 from hyperspy_stereo.runtime.lazy import attach
 

@@ -1,3 +1,4 @@
+import hyperspy_stereo.engines.matching.match
 import hyperspy_stereo.image.ridge_detector
 import hyperspy_stereo.legacy.scm_matcher
 import hyperspy_stereo.legacy.scm_net
@@ -8,7 +9,6 @@ from .matches import MatchedLines as MatchedLines
 from .matches import MatchSettings as MatchSettings
 from .matches import MatchStatus as MatchStatus
 from .matches import ViewPoints as ViewPoints
-from .matching.match import match_views as match_views
 
 DislocationNetwork = hyperspy_stereo.signals.results.network.DislocationNetwork
 load_network = hyperspy_stereo.legacy.scm_matcher.load_network
@@ -17,3 +17,4 @@ refine_disparity = hyperspy_stereo.legacy.scm_matcher.refine_disparity
 scm_disparity = hyperspy_stereo.legacy.scm_matcher.scm_disparity
 SCMNet = hyperspy_stereo.legacy.scm_net.SCMNet
 ridge_probability = hyperspy_stereo.image.ridge_detector.ridge_probability
+match_views = hyperspy_stereo.engines.matching.match.match_views

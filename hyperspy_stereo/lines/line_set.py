@@ -25,7 +25,6 @@ from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
-from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, set_labels
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth, require_depths
@@ -129,66 +128,6 @@ class LineSet(Calibrated, WithProvenance):
             "scan_shape": seen.scan_shape,
         }
         return cls(*points, **{**frame, **rest})
-
-    @classmethod
-    def from_matches(
-        cls,
-        matches: Sequence[Any],
-        offsets: ArrayLike | None = None,
-        geometry: str = "tiltless",
-        incidence: ArrayLike = (),
-        *,
-        pixel_size: float = 1.0,
-        units: str = "px",
-        image_shape: tuple[int, int] | None = None,
-        to_scan: ArrayLike | None = None,
-        scan_shape: tuple[int, int] | None = None,
-        min_confidence: float = 0.5,
-        min_length: float | None = None,
-        max_gap: float | None = None,
-    ) -> Self:
-        """Network from matched points; the lines are those of view 0.
-
-        Points are neither smoothed nor moved. A line is cut where its disparity jumps; a closed one
-        ends at its first point. What was left out is listed in :attr:`rejected`.
-
-        Parameters
-        ----------
-        matches : sequence of MatchedLines
-            One for each view, as :func:`~hyperspy_stereo.lines.match_views` returns them.
-        offsets : array-like of shape (V, 2), optional
-            Where each view shows a feature, px per px of disparity; by default from the incidences.
-        geometry, incidence, pixel_size, units, image_shape, to_scan, scan_shape
-            As for the class; incidences are needed.
-        min_confidence : float
-            Least probability that a point is matched correctly. Default 0.5.
-        min_length, max_gap : float, optional
-            Shortest line, and longest gap that a line steps over, in `units`. Default 10 and 6 px.
-
-        Raises
-        ------
-        ValueError
-            If there is not one match for each view, or a setting is out of range.
-        """
-        if np.size(incidence) == 0:
-            raise ValueError(
-                "Depth needs the incidences of the views: incidence=(views, 2) in mrad."
-            )
-        size = as_number(pixel_size, "pixel_size", "units per pixel")
-        if size <= 0:
-            raise ValueError(f"pixel_size must be positive; {pixel_size!r} was given.")
-        seen = ViewGeometry(
-            as_incidence(incidence),
-            check_geometry(geometry),
-            as_shape(image_shape),
-            size,
-            units,
-            as_affine(to_scan),
-            as_shape(scan_shape),
-        )
-        return network_from_matches(
-            cls, matches, seen, offsets, min_confidence, min_length, max_gap
-        )
 
     @property
     def view_geometry(self) -> ViewGeometry:

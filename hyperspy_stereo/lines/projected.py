@@ -9,7 +9,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.matching.tracing import trace_branches
+from hyperspy_stereo.lines.tracing import trace_branches
 from hyperspy_stereo.records.summaries import format_with_error
 from hyperspy_stereo.runtime.code_pages import printable
 

@@ -272,8 +272,8 @@ class DislocationMap(ViewStack):
         show_progressbar: bool | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         """Return the lines, and those of the last three settings that decided about them."""
+        from hyperspy_stereo.engines.matching.reconstruction import reconstruct_lines
         from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
-        from hyperspy_stereo.lines.reconstruction import reconstruct_lines
         from hyperspy_stereo.signals.steps.reconstructing import (
             detected_views,
             measure_face_distance,

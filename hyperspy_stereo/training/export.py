@@ -13,8 +13,8 @@ from typing import Any
 import pandas as pd
 import torch
 
+from hyperspy_stereo.engines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.neural.weights import FOLDER, check_target, file_of
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
 from hyperspy_stereo.training.columns.train import ColumnsConfig

@@ -2,6 +2,7 @@
 
 import importlib
 import pickle
+from operator import attrgetter
 
 import pytest
 
@@ -13,7 +14,7 @@ from hyperspy_stereo.legacy.moved import RELOCATED
 def test_the_old_name_gives_the_very_module(old, new):
     module = importlib.import_module(f"hyperspy_stereo.{new}")
     assert importlib.import_module(f"hyperspy_stereo.{old}") is module
-    assert getattr(hyperspy_stereo, old) is module
+    assert attrgetter(old)(hyperspy_stereo) is module
 
 
 def test_modules_below_a_moved_folder_are_not_loaded_twice():

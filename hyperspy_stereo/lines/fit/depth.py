@@ -15,6 +15,7 @@ from scipy.linalg import solveh_banded
 from scipy.ndimage import binary_dilation, gaussian_filter1d, uniform_filter1d
 
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.fit.chain_marginals import chain_marginals
 from hyperspy_stereo.lines.fit.pattern import (
     Comparison,
     compared,
@@ -25,7 +26,6 @@ from hyperspy_stereo.lines.fit.pattern import (
 )
 from hyperspy_stereo.lines.fit.reprojection import Reprojection
 from hyperspy_stereo.lines.fit.strips import FlatViews, OtherLines, strips_along
-from hyperspy_stereo.lines.matching.disparity import chain_marginals
 
 
 @dataclass(frozen=True)

@@ -12,11 +12,11 @@ from scipy.ndimage import binary_dilation
 
 from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.views import as_incidence, project
+from hyperspy_stereo.lines.binning import binned_positions, binning_factor, full_positions
 from hyperspy_stereo.lines.fit.azimuth import find_azimuth
 from hyperspy_stereo.lines.fit.refine import refine_lines
 from hyperspy_stereo.lines.fit.strips import flat_views
 from hyperspy_stereo.lines.fit.view_errors import find_view_errors
-from hyperspy_stereo.lines.matching.binning import binned_positions, binning_factor, full_positions
 from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.solvers import skip_if_solver_fails

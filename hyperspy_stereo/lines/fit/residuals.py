@@ -7,12 +7,12 @@ from numpy.typing import ArrayLike
 from scipy.ndimage import gaussian_filter1d, zoom
 
 from hyperspy_stereo.geometry.views import as_incidence
+from hyperspy_stereo.lines.binning import spread_out
 from hyperspy_stereo.lines.fit.pattern import LENGTH
 from hyperspy_stereo.lines.fit.refine import Pattern, RefinedLines
 from hyperspy_stereo.lines.fit.reprojection import Reprojection, reprojection
 from hyperspy_stereo.lines.fit.strips import flat_views, strip_places, strips_along
 from hyperspy_stereo.lines.fit.view_errors import displaced
-from hyperspy_stereo.lines.matching.binning import spread_out
 
 
 def residual_maps(refined: RefinedLines, views: ArrayLike, incidence: ArrayLike) -> np.ndarray:

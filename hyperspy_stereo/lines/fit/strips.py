@@ -9,8 +9,8 @@ from numpy.typing import ArrayLike
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.smoothing import gaussian
+from hyperspy_stereo.lines.binning import binned
 from hyperspy_stereo.lines.fit.reprojection import Reprojection
-from hyperspy_stereo.lines.matching.binning import binned
 from hyperspy_stereo.runtime.compiled import compiled
 
 # px on each side of a line that are compared; farther out the images of neighbours begin.

@@ -18,6 +18,7 @@ from scipy.ndimage import gaussian_filter
 from scipy.stats import chi2
 
 from hyperspy_stereo.geometry.views import as_incidence
+from hyperspy_stereo.lines.binning import full_positions
 from hyperspy_stereo.lines.fit.pattern import compared
 from hyperspy_stereo.lines.fit.reprojection import (
     Projection,
@@ -26,7 +27,6 @@ from hyperspy_stereo.lines.fit.reprojection import (
     reprojection,
 )
 from hyperspy_stereo.lines.fit.strips import FlatViews, flat_views, strips_along
-from hyperspy_stereo.lines.matching.binning import full_positions
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -80,7 +80,7 @@ def best_matcher(weights: Weights) -> str:
 
 
 def _descriptors(weights: Weights) -> tuple[str, ...]:
-    from hyperspy_stereo.lines.matching.appearance import shipped_weights
+    from hyperspy_stereo.engines.matching.appearance import shipped_weights
 
     learned = weights.matcher is not None or shipped_weights() is not None
     return ("correlation", "learned") if learned else ("correlation",)
@@ -146,7 +146,7 @@ def _fitted(images, probability, scene, levels, kind, weights) -> Answer:
 
 
 def _matches(images, probability, levels, kind, weights) -> list[MatchedLines]:
-    from hyperspy_stereo.lines.matching.match import match_views
+    from hyperspy_stereo.engines.matching.match import match_views
 
     return match_views(
         images,

@@ -12,7 +12,7 @@ from scipy import ndimage
 from hyperspy_stereo.engines.multiview.polylines import resample
 from hyperspy_stereo.engines.multiview.views.crests import Crests, find_crests
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.matching.tracing import build_chains
+from hyperspy_stereo.lines.tracing import build_chains
 
 MIN_CURVE_PROBABILITY = 0.35
 MIN_RIDGE_CURVATURE = 0.02  # of the probability, per px²; it parts lines that run side by side

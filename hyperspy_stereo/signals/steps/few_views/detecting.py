@@ -74,7 +74,7 @@ class Detection:
         return map_with_volume(self.pair, cores, source, record)
 
     def _read_segments(self, views: ViewStack, azimuth: float) -> ViewStack:
-        from hyperspy_stereo.lines.matching.trial import matches_precisely
+        from hyperspy_stereo.engines.matching.trial import matches_precisely
 
         for image in views.data:
             checks.image_array(image, "a view")

@@ -1,4 +1,4 @@
-"""From the lines of each view to lines in space: trace, match, combine."""
+"""The matcher of pairs: from the lines of views at small angles to lines in space."""
 
 from hyperspy_stereo.runtime.lazy import attach
 

@@ -13,9 +13,9 @@ import numpy as np
 from scipy import ndimage as ndi
 from scipy.special import expit, logit
 
+from hyperspy_stereo.engines.matching.disparity import SEARCH
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
-from hyperspy_stereo.lines.matching.disparity import SEARCH
-from hyperspy_stereo.lines.matching.tracing import Chains
+from hyperspy_stereo.lines.tracing import Chains
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ def second_best(marginals: np.ndarray, choice: np.ndarray, step: float) -> np.nd
 @cache
 def calibration_constants(learned: bool = False) -> dict:
     """Constants that come with the package."""
-    folder = resources.files("hyperspy_stereo.lines.matching")
+    folder = resources.files("hyperspy_stereo.engines.matching")
     source = folder / LEARNED
     if not (learned and source.is_file()):
         source = folder / "calibration.json"

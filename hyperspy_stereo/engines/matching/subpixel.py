@@ -7,7 +7,7 @@ from itertools import pairwise
 import numpy as np
 from scipy.linalg.lapack import dpbsv
 
-from hyperspy_stereo.lines.matching.tracing import Chains
+from hyperspy_stereo.lines.tracing import Chains
 
 
 def parabola(cost: np.ndarray, choice: np.ndarray, labels: np.ndarray) -> np.ndarray:

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from skimage.draw import line
 
-from hyperspy_stereo.lines.matching.tracing import build_chains
+from hyperspy_stereo.lines.tracing import build_chains
 
 
 def drawn(*ends):

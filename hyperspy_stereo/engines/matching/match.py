@@ -12,25 +12,22 @@ from typing import Any
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.geometry.views import as_offsets
-from hyperspy_stereo.lines.matches import MatchedLines, MatchSettings, MatchStatus
-from hyperspy_stereo.lines.matching.appearance import (
+from hyperspy_stereo.engines.matching.appearance import (
     Appearance,
     Described,
     described_appearance,
     prepare_appearance,
     shipped_weights,
 )
-from hyperspy_stereo.lines.matching.bands import OVERLAP_PX, across_parallax, bands
-from hyperspy_stereo.lines.matching.binning import binned, binning_factor, unbinned
-from hyperspy_stereo.lines.matching.confidence import (
+from hyperspy_stereo.engines.matching.bands import OVERLAP_PX, across_parallax, bands
+from hyperspy_stereo.engines.matching.confidence import (
     FEATURES,
     calibration_constants,
     confidence_and_sigma,
     mean_along,
     second_best,
 )
-from hyperspy_stereo.lines.matching.disparity import (
+from hyperspy_stereo.engines.matching.disparity import (
     BEYOND,
     Labelling,
     Lines,
@@ -39,15 +36,18 @@ from hyperspy_stereo.lines.matching.disparity import (
     parts_of_views,
     solve_labels,
 )
-from hyperspy_stereo.lines.matching.shared_lines import share_lines
-from hyperspy_stereo.lines.matching.subpixel import (
+from hyperspy_stereo.engines.matching.shared_lines import share_lines
+from hyperspy_stereo.engines.matching.subpixel import (
     correlation_peak,
     fuse,
     intersect_lines,
     parabola,
     smooth_along,
 )
-from hyperspy_stereo.lines.matching.tracing import (
+from hyperspy_stereo.geometry.views import as_offsets
+from hyperspy_stereo.lines.binning import binned, binning_factor, unbinned
+from hyperspy_stereo.lines.matches import MatchedLines, MatchSettings, MatchStatus
+from hyperspy_stereo.lines.tracing import (
     Chains,
     Ridges,
     build_chains,
@@ -145,7 +145,7 @@ def match_views(
     line by the Viterbi algorithm, and views exchange what they found. A line that is
     detected in one view only is added to the others, where it was matched with what they show.
     Where lines are 8 px wide or more, the views are binned first (see
-    :mod:`~hyperspy_stereo.lines.matching.binning`).
+    :mod:`~hyperspy_stereo.lines.binning`).
 
     Parameters
     ----------

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
+from hyperspy_stereo.engines.matching.match import match_views
 from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
-from hyperspy_stereo.lines.matching.match import match_views
 
 MAX_SIDE_PX = 320  # of the middle of the views, which stands for all
 MIN_CONFIDENCE, MIN_MATCHED_FRACTION, MIN_POINTS = 0.5, 0.7, 100

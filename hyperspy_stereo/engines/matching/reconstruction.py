@@ -9,16 +9,16 @@ from dataclasses import replace
 import numpy as np
 from tqdm import tqdm
 
+from hyperspy_stereo.engines.matching.boundary_lines import without_boundaries
+from hyperspy_stereo.engines.matching.combining import join_networks, network_from_matches
+from hyperspy_stereo.engines.matching.confidence import chance_warnings, with_existence
+from hyperspy_stereo.engines.matching.joining import with_doubtful_stretches, with_whole_lines
+from hyperspy_stereo.engines.matching.match import match_views
 from hyperspy_stereo.geometry.views import parallax_axis, stereo_angle
-from hyperspy_stereo.lines.boundary_lines import without_boundaries
 from hyperspy_stereo.lines.detected_views import DetectedViews, ViewSet, sets_to_match
 from hyperspy_stereo.lines.fit.error_bars import with_tilt_errors
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.matches import MatchedLines
-from hyperspy_stereo.lines.matching.combining import join_networks, network_from_matches
-from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_existence
-from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
-from hyperspy_stereo.lines.matching.match import match_views
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,

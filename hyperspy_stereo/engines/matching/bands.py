@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from hyperspy_stereo.lines.matching.tracing import Chains
+from hyperspy_stereo.lines.tracing import Chains
 
 MAX_COSTS = 3_000_000  # points times disparities that are held at once, for each view
 OVERLAP_PX = 96  # of neighbouring bands; farther along a line, points hardly inform each other

@@ -7,7 +7,7 @@ from scipy import sparse
 from scipy.ndimage import gaussian_filter1d
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.lines.matching.tracing import Chains
+from hyperspy_stereo.lines.tracing import Chains
 
 POINTS_PER_VOTE = 4
 RADIUS_PX = 45.0

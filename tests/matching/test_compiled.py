@@ -6,18 +6,18 @@ import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.image.smoothing import gaussian, squared_distance
-from hyperspy_stereo.lines.fit.reprojection import Projection, reprojection
-from hyperspy_stereo.lines.fit.strips import strip_places, strips_along
-from hyperspy_stereo.lines.matching.disparity import (
+from hyperspy_stereo.engines.matching.disparity import (
     BEYOND,
     Lines,
     _thinned,
     candidate_map,
-    chain_marginals,
     costs_with_doubt,
 )
-from hyperspy_stereo.lines.matching.tracing import _smooth, build_chains, trace_branches
+from hyperspy_stereo.image.smoothing import gaussian, squared_distance
+from hyperspy_stereo.lines.fit.chain_marginals import chain_marginals
+from hyperspy_stereo.lines.fit.reprojection import Projection, reprojection
+from hyperspy_stereo.lines.fit.strips import strip_places, strips_along
+from hyperspy_stereo.lines.tracing import _smooth, build_chains, trace_branches
 
 
 @pytest.mark.parametrize(("sigma", "truncate"), [(1.5, 4.0), (12.0, 2.5), (12.0, 4.0)])

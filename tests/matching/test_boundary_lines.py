@@ -6,8 +6,8 @@ from PIL import Image
 from scipy import ndimage
 
 from hyperspy_stereo import DislocationNetwork, StereoPair
+from hyperspy_stereo.engines.matching.boundary_lines import without_boundaries
 from hyperspy_stereo.image.straight_lines import on_long_straight_lines
-from hyperspy_stereo.lines.boundary_lines import without_boundaries
 from hyperspy_stereo.lines.detected_views import DetectedViews
 
 SIDE = 400
