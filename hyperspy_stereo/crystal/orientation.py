@@ -10,12 +10,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.simulation.beam import TwoBeam
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -182,7 +180,6 @@ class FoilOrientation:
         64.8
         """
         from hyperspy_stereo.crystal.extinction import extinction_parameters
-        from hyperspy_stereo.simulation.beam import TwoBeam
 
         lengths = extinction_parameters(self.crystal, self.g, voltage)
         if not absorption:

@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.records.summaries import format_length, format_with_error, html_table
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.particles.cloud import ParticleCloud
+    from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
 
 def cloud_figures(cloud: ParticleCloud) -> list[tuple[str, str]]:

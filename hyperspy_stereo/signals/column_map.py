@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.crystal.structure import Crystal
-    from hyperspy_stereo.particles.cloud import ParticleCloud
+    from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
 TABLE = "Stereo.Columns"
 #: Columns of a map's table that users see; the others are for its methods.
@@ -626,7 +626,7 @@ class ColumnMap(SafeSaving, Signal2D):
         One image does not reveal at which height a column stands: all of them are centred on one
         plane, z = 0, in steps of the crystal's planes.
         """
-        from hyperspy_stereo.particles.cloud import ParticleCloud
+        from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
         log = WarningLog()
         table = self._counted_table(frame)

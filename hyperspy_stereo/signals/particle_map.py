@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import LazySignal2D
 
-from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.records.provenance import record_of
 from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.signals.results.cloud import ParticleCloud
 from hyperspy_stereo.signals.steps.particles.clouds import particle_cloud, planar_cloud
 from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 from hyperspy_stereo.signals.steps.particles.tables import (

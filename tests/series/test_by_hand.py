@@ -17,7 +17,11 @@ from hyperspy_stereo.engines.light_field.by_hand.change import changed_network
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.series.by_hand.refit import refit_network
-from hyperspy_stereo.series.by_hand.vectors import apply_conservation, find_candidate, with_vector
+from hyperspy_stereo.signals.results.chosen_vectors import (
+    apply_conservation,
+    find_candidate,
+    with_vector,
+)
 from tests.series.modelled_series import NODE, junction, lines_in_scan, network_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")

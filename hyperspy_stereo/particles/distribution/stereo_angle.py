@@ -7,16 +7,19 @@ neighbours in a suspension follow the same law along the beam and across it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from copy import copy
+from typing import TYPE_CHECKING
 
 import numpy as np
 import pandas as pd
 from numpy.typing import ArrayLike
 from scipy.special import xlogy
 
-from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.distribution.radial_distribution import FEWEST, RadialDistribution
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
 
 def stretched(cloud: ParticleCloud, factor: float) -> ParticleCloud:
@@ -66,7 +69,7 @@ def stereo_angle_effect(
     ValueError
         If the views were tilted, there are fewer than three angles, or one is out of range.
     """
-    clouds = [cloud] if isinstance(cloud, ParticleCloud) else list(cloud)
+    clouds = list(cloud) if isinstance(cloud, Iterable) else [cloud]
     if not clouds or any(c.geometry != "tiltless" for c in clouds):
         raise ValueError(
             "The effect of the angle is a stretch of depth only for views of one exposure; give "

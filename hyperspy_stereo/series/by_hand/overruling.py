@@ -20,7 +20,7 @@ from hyperspy_stereo.lines.series.verdicts import (
     measured_verdicts,
     verdicts_by_hand,
 )
-from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong

@@ -33,11 +33,12 @@ from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.records.provenance import variable_name
 from hyperspy_stereo.records.warning_classes import WarningLog
-from hyperspy_stereo.series.by_hand import overruling, vectors
+from hyperspy_stereo.series.by_hand import overruling
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
 from hyperspy_stereo.series.by_hand.restoring import forget_finding, list_restorable
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.results import chosen_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
@@ -275,11 +276,11 @@ class Inspector(Editor):
             The vector for the sense of the line's arrow (FS/RH), such as ``(0.5, -0.5, 0)`` or
             ``"1/2[1-10]"``. Its direction is enough: ``(1, -1, 0)``.
         """
-        vector = vectors.find_candidate(self.lines, uvw)
+        vector = chosen_vectors.find_candidate(self.lines, uvw)
         position = checked_position(at)
         self.selected, _ = point_at(self._seen, position)
-        lines = vectors.with_vector(self.lines, self.selected, vector)
-        vectors.apply_conservation(lines)
+        lines = chosen_vectors.with_vector(self.lines, self.selected, vector)
+        chosen_vectors.apply_conservation(lines)
         assert lines.crystal_frame is not None  # or no candidate would have been found
         label = lines.crystal_frame.vector_label(vector)
         return self._changed("set_vector", lines, position, vector=label)

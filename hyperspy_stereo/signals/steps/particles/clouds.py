@@ -10,7 +10,6 @@ import numpy as np
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
-from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
@@ -21,6 +20,7 @@ from hyperspy_stereo.records.warning_classes import (
     warn_user,
 )
 from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals.results.cloud import ParticleCloud
 from hyperspy_stereo.signals.steps.particles.tables import (
     OUTLINED,
     read_centres,

@@ -10,7 +10,7 @@ from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
-from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 
