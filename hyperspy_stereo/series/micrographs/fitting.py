@@ -215,7 +215,7 @@ class _Job:
                 self.begin(by_contrast.STAGES[0])
                 registration, detections = self._register(geometry)
                 if registration is None:
-                    raise fitting.UnexplainedError("too few images with a known g are placed")
+                    raise fitting.UnexplainedError("too few images with a known g are registered")
                 self.begin(by_contrast.STAGES[1])
                 device, thickness = self.options.device, self.options.thickness_nm
                 fit = fitting.fit_images(registration, detections, device, thickness)

@@ -64,11 +64,11 @@ def _explain_withholding(
 ) -> str:
     prediction = series_of(network, "density_of_all_lines").prediction
     if prediction is not None and prediction.passed is False:
-        return "the check by prediction fails"
+        return "the cross-validation fails"
     if any(sheet.kind == Kind.BOUNDARY for sheet in list_sheets(network)):
-        return "a boundary crosses the field"
+        return "a boundary crosses the field of view"
     if fraction_aside > MAX_FRACTION_ASIDE:
-        return f"{fraction_aside:.0%} of the traced length is set aside"
+        return f"{fraction_aside:.0%} of the traced length is excluded"
     if coverage < MIN_COVERAGE:
         return f"the network has only {coverage:.0%} of the lines in the images"
     return ""
