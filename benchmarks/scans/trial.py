@@ -1,4 +1,4 @@
-"""Fit the limits of `lines/matching/trial.py`, from which segments go to the matcher.
+"""Fit the limits of `engines/matching/trial.py`, from which segments go to the matcher.
 
     python -m benchmarks scans trial [--scenes N] [--drawn N] [--each]
 
