@@ -22,9 +22,9 @@ from scipy import ndimage
 from benchmarks.scans.proving_ground import FOLDER, grain_volume, true_lines
 from benchmarks.scans.series_ground import ONE_ZONE, ROUTES, TWO_ZONES, junctions_of
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.simulation import Microscope, ScanNoise
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.strain_volume import smooth_noise
 from hyperspy_stereo.simulation.imaging.bright_field import (
     FaceTexture,

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
@@ -20,6 +19,8 @@ if TYPE_CHECKING:
 
     from orix.crystal_map import Phase
     from orix.quaternion import Orientation
+
+    from hyperspy_stereo.simulation.beam import TwoBeam
 
 
 # two-beam foils are tilted some degrees off the zone axis, hardly ever more than this
@@ -180,6 +181,7 @@ class FoilOrientation:
         64.8
         """
         from hyperspy_stereo.crystal.extinction import extinction_parameters
+        from hyperspy_stereo.simulation.beam import TwoBeam
 
         lengths = extinction_parameters(self.crystal, self.g, voltage)
         if not absorption:

@@ -1,4 +1,5 @@
 import hyperspy_stereo.series.pairs.result
+import hyperspy_stereo.signals.results.topology_score
 
 from .evidence_table.classes import tabulate_classes as tabulate_classes
 from .evidence_table.table import tabulate_evidence as tabulate_evidence
@@ -14,6 +15,6 @@ from .structure.planes import plane_table as plane_table
 from .structure.shapes import line_table as line_table
 from .structure.tables import contrast_table as contrast_table
 from .structure.tables import open_places as open_places
-from .structure.topology_score import score_topology as score_topology
 
 combine_reflections = hyperspy_stereo.series.pairs.result.combine_reflections
+score_topology = hyperspy_stereo.signals.results.topology_score.score_topology

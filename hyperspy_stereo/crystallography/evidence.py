@@ -12,7 +12,6 @@ from numpy.typing import ArrayLike
 from scipy.ndimage import gaussian_filter1d
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.crystallography.decision import decide
@@ -22,6 +21,7 @@ from hyperspy_stereo.geometry.views import project
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
 from hyperspy_stereo.records.warning_classes import RecordedWarning
 from hyperspy_stereo.runtime.superseded import warn_superseded
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import column_images
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen

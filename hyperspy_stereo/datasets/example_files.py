@@ -15,7 +15,7 @@ from hyperspy_stereo.datasets.demo_images import copy_demo_field, copy_demo_imag
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.files.kinds import FileKind
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.runtime.arguments import require
+from hyperspy_stereo.simulation.checks import require
 
 
 def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:

@@ -19,9 +19,9 @@ import pooch
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.datasets.simulated import scan_as_signal, views_as_pair
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.runtime.arguments import require
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views

@@ -8,9 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.runtime.arguments import is_whole, require
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.simulation.checks import is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 from hyperspy_stereo.simulation.imaging.stereo_views import (

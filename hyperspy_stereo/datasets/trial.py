@@ -12,8 +12,8 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.strong_reflections import warn_if_faint
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.demo_scan import uncalibrated_scan
-from hyperspy_stereo.runtime.arguments import bounded, is_whole, require
 from hyperspy_stereo.signals.checks import wanted
+from hyperspy_stereo.simulation.checks import bounded, is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.recording import record_foil
 from hyperspy_stereo.simulation.scoring import TrueFoil

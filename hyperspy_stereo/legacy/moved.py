@@ -203,6 +203,7 @@ RELOCATED = {
     "cluster": "runtime.cluster",
     "code_pages": "runtime.code_pages",
     "compiled": "runtime.compiled",
+    "crystallography.structure.topology_score": "signals.results.topology_score",
     "doubts": "records.doubts",
     "joint_fit": "engines.joint_fit",
     "kernel_cache": "runtime.kernel_cache",
@@ -216,11 +217,10 @@ RELOCATED = {
     "progress": "runtime.progress",
     "provenance": "records.provenance",
     "refinement": "engines.refinement",
-    "simulation.beam": "crystal.beam",
-    "simulation.checks": "runtime.arguments",
     "summaries": "records.summaries",
     "threads": "runtime.threads",
     "tomography": "engines.tomography",
+    "topology.result": "signals.results.topology",
     "warning_classes": "records.warning_classes",
 }
 

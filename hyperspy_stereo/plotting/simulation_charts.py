@@ -23,7 +23,7 @@ from hyperspy_stereo.plotting.style import (
 )
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.crystal.beam import TwoBeam
+    from hyperspy_stereo.simulation.beam import TwoBeam
     from hyperspy_stereo.simulation.truth import Truth
 
 
@@ -64,7 +64,7 @@ def plot_disc(
 
     Examples
     --------
-    >>> from hyperspy_stereo.crystal.beam import TwoBeam
+    >>> from hyperspy_stereo.simulation.beam import TwoBeam
     >>> beam = TwoBeam([0, 5, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600)
     >>> ax = plot_disc(beam, 200.0, 30.0, detectors=[[20, 0], [-20, 0]], semi_axes=7.0)
     >>> ax.get_xlabel()

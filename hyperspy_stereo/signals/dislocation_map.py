@@ -35,7 +35,11 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from hyperspy_stereo.lines.projected import ProjectedLines
-    from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology, TopologyScore
+    from hyperspy_stereo.signals.results.topology import (
+        ConditionRanking,
+        NetworkTopology,
+        TopologyScore,
+    )
     from hyperspy_stereo.topology.score import ScoreSettings
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor

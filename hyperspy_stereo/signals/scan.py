@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.signals.results.network import DislocationNetwork
-    from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
+    from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 

@@ -1,4 +1,3 @@
-import hyperspy_stereo.crystal.beam
 import hyperspy_stereo.crystal.burgers
 import hyperspy_stereo.crystal.extinction
 import hyperspy_stereo.crystal.orientation
@@ -6,6 +5,7 @@ import hyperspy_stereo.crystal.own
 import hyperspy_stereo.crystal.structure
 import hyperspy_stereo.datasets.simulated
 
+from .beam import TwoBeam as TwoBeam
 from .contrast.columns import column_images as column_images
 from .dislocation import Dislocation as Dislocation
 from .dislocation import StackingFault as StackingFault
@@ -39,4 +39,3 @@ simulate_4dstem = hyperspy_stereo.datasets.simulated.simulate_4dstem
 simulate_segments = hyperspy_stereo.datasets.simulated.simulate_segments
 simulate_stereo_pair = hyperspy_stereo.datasets.simulated.simulate_stereo_pair
 simulate_tilt_series = hyperspy_stereo.datasets.simulated.simulate_tilt_series
-TwoBeam = hyperspy_stereo.crystal.beam.TwoBeam

@@ -9,7 +9,7 @@ from functools import cached_property
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.runtime.arguments import finite
+from hyperspy_stereo.simulation.checks import finite
 
 
 def simplified(points: np.ndarray, tolerance: float) -> np.ndarray:

@@ -10,8 +10,8 @@ import numpy as np
 from numpy.polynomial.polynomial import polyval2d
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.crystal.beam import TwoBeam
-from hyperspy_stereo.runtime.arguments import check_type, finite, number, poissons_ratio, require
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.checks import check_type, finite, number, poissons_ratio, require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 
 

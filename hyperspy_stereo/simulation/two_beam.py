@@ -14,9 +14,9 @@ from typing import Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.crystal.beam import TwoBeam
-from hyperspy_stereo.runtime.arguments import check_type, finite, poissons_ratio, require
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.checks import check_type, finite, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.segment_field import exact_images, phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen

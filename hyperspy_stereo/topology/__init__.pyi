@@ -1,3 +1,5 @@
+import hyperspy_stereo.signals.results.topology
+
 from .comparison import Comparison as Comparison
 from .comparison import MaskTopology as MaskTopology
 from .comparison import compare as compare
@@ -26,9 +28,6 @@ from .filtrations import radial_filtration as radial_filtration
 from .masks import centre_line as centre_line
 from .masks import centre_line_scores as centre_line_scores
 from .masks import connectivity as connectivity
-from .result import ConditionRanking as ConditionRanking
-from .result import NetworkTopology as NetworkTopology
-from .result import TopologyScore as TopologyScore
 from .score import MaskScores as MaskScores
 from .score import ScoreSettings as ScoreSettings
 from .score import score_masks as score_masks
@@ -41,3 +40,7 @@ from .weights import fit_weights as fit_weights
 from .weights import load_weights as load_weights
 from .weights import save_weights as save_weights
 from .weights import shipped_weights as shipped_weights
+
+ConditionRanking = hyperspy_stereo.signals.results.topology.ConditionRanking
+NetworkTopology = hyperspy_stereo.signals.results.topology.NetworkTopology
+TopologyScore = hyperspy_stereo.signals.results.topology.TopologyScore

@@ -11,9 +11,9 @@ import numpy as np
 from matplotlib.patches import Rectangle
 from scipy.interpolate import make_interp_spline
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.plotting.overlay import scale_bar, show_grey
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure, plain_style, png_of
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.two_beam import bright_dark_field, perfect_crystal
 from hyperspy_stereo.widgets.cell_output import LastingPanel

@@ -4,9 +4,9 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import plotting as v
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.plotting.scene import to_y_up
 from hyperspy_stereo.plotting.specimen_scene import specimen_scene
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import convergence_errors
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Boundary, Specimen, SurfaceSpot

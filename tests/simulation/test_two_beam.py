@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from scipy.integrate import solve_ivp
 
-from hyperspy_stereo.crystal.beam import TwoBeam
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.two_beam import (
     bright_dark_field,

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
+    from hyperspy_stereo.signals.results.topology import NetworkTopology
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
-    from hyperspy_stereo.topology.result import NetworkTopology
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
     from hyperspy_stereo.widgets.line_editor import LineEditor
 

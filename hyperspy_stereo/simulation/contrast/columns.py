@@ -9,9 +9,9 @@ from numpy.polynomial.chebyshev import chebpts1, chebvander
 from numpy.typing import ArrayLike
 from tqdm import tqdm
 
-from hyperspy_stereo.crystal.beam import TwoBeam
-from hyperspy_stereo.runtime.arguments import finite, poissons_ratio, require
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.checks import finite, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.polyline import REACH
 from hyperspy_stereo.simulation.contrast.propagation import phases_of_rows, send_rows
 from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field

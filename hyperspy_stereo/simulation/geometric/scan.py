@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from hyperspy_stereo.runtime.arguments import require
 from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.dislocation import simplified
 from hyperspy_stereo.simulation.geometric.curves import dislocation_lines
 from hyperspy_stereo.simulation.imaging.detectors import disc_motion

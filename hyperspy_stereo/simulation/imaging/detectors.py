@@ -8,7 +8,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 from scipy.special import erfc
 
-from hyperspy_stereo.runtime.arguments import bounded, finite, is_whole, require
+from hyperspy_stereo.simulation.checks import bounded, finite, is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.specimen import Specimen
 

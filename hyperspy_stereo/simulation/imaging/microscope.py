@@ -10,8 +10,8 @@ from typing import Any
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.runtime.arguments import bounded, check_type, is_whole, number, require
 from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.simulation.checks import bounded, check_type, is_whole, number, require
 
 
 @dataclass(frozen=True)

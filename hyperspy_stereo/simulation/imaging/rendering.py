@@ -8,8 +8,8 @@ from typing import Literal, get_args
 
 import numpy as np
 
-from hyperspy_stereo.runtime.arguments import require
 from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.contrast.columns import iterate_images
 from hyperspy_stereo.simulation.imaging.detectors import Samples
 from hyperspy_stereo.simulation.imaging.microscope import Microscope

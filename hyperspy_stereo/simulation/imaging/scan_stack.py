@@ -11,9 +11,9 @@ import numpy as np
 from numpy.typing import ArrayLike
 from tqdm import tqdm
 
-from hyperspy_stereo.runtime.arguments import bounded, is_whole, poissons_ratio, require
 from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.simulation.checks import bounded, is_whole, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.columns import iterate_images
 from hyperspy_stereo.simulation.imaging.aberrations import Aberrations
 from hyperspy_stereo.simulation.imaging.detectors import (

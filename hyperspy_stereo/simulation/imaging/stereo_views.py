@@ -9,7 +9,7 @@ from functools import partial
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
-from hyperspy_stereo.runtime.arguments import bounded, is_whole, require
+from hyperspy_stereo.simulation.checks import bounded, is_whole, require
 from hyperspy_stereo.simulation.imaging.detectors import Samples, disc_samples, segment_samples
 from hyperspy_stereo.simulation.imaging.microscope import (
     Microscope,

@@ -10,9 +10,9 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.crystal.beam import TwoBeam
-from hyperspy_stereo.runtime.arguments import require
 from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.contrast.columns import exit_depth
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanPath, blurred, scanned
 from hyperspy_stereo.simulation.imaging.rendering import Slicing, spot_profiles

@@ -10,9 +10,9 @@ import numpy as np
 from numpy.polynomial.polynomial import polyval2d, polyvander2d
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.geometry.views import project, slopes
-from hyperspy_stereo.runtime.arguments import require
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.imaging.detectors import Samples
 from hyperspy_stereo.simulation.imaging.microscope import Microscope

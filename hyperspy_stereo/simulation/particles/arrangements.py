@@ -7,8 +7,8 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.runtime.arguments import require
 from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.simulation.checks import require
 
 
 @dataclass(frozen=True)

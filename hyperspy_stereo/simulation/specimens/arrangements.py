@@ -10,7 +10,7 @@ from numpy.polynomial.laguerre import Laguerre
 from hyperspy_stereo.crystal.burgers import dissociate
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.runtime.arguments import require
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimens.paths import (
     BEYOND,

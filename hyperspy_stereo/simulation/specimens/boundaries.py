@@ -7,7 +7,7 @@ from collections.abc import Callable
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.runtime.arguments import require
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Boundary, Specimen
 from hyperspy_stereo.simulation.specimens.paths import (
@@ -278,7 +278,7 @@ def visible_lengths(specimen: Specimen) -> np.ndarray:
 
     Examples
     --------
-    >>> from hyperspy_stereo.crystal.beam import TwoBeam
+    >>> from hyperspy_stereo.simulation.beam import TwoBeam
     >>> line = Dislocation([[10, 20, 40], [30, 20, 60]], [0.2, 0, 0])
     >>> visible_lengths(Specimen((64, 64), 100, TwoBeam([5, 0, 0], 0, 40), (line,)))
     array([20.])

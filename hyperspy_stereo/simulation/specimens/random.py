@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as preset
-from hyperspy_stereo.runtime.arguments import check_type, is_whole, require
+from hyperspy_stereo.simulation.checks import check_type, is_whole, require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens import arrangements, boundaries

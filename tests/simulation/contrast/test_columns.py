@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from scipy.linalg import expm
 from scipy.ndimage import gaussian_filter
 
-from hyperspy_stereo.crystal.beam import TwoBeam
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import column_images, iterate_images
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Boundary, Specimen

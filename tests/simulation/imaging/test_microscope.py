@@ -5,7 +5,7 @@ import warnings
 import numpy as np
 import pytest
 
-from hyperspy_stereo.crystal.beam import TwoBeam
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.imaging.detectors import disc_samples, segment_samples
 from hyperspy_stereo.simulation.imaging.microscope import (

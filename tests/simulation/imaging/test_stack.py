@@ -8,8 +8,8 @@ from functools import cache
 import numpy as np
 import pytest
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.simulation import depth_errors
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.imaging.microscope import Counter, Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack

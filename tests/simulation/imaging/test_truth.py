@@ -5,8 +5,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.geometry import depth_from_disparity
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.stereo_views import segment_views, stereo_views, tilt_views

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from numpy.polynomial.polynomial import polyval2d
 
-from hyperspy_stereo.crystal.beam import TwoBeam
 from hyperspy_stereo.geometry import incidence_pair
+from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.imaging.detectors import disc_samples
 from hyperspy_stereo.simulation.imaging.microscope import Counter, Microscope, ScanNoise

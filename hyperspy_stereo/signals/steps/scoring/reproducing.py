@@ -9,23 +9,23 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.structure.topology_score import (
-    CONTACT_PX,
-    build_graph,
-    check_tolerance,
-)
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 from hyperspy_stereo.records.warning_classes import defer_warnings
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
+from hyperspy_stereo.signals.results.topology_score import (
+    CONTACT_PX,
+    build_graph,
+    check_tolerance,
+)
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
 from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import INCIDENCE, ViewStack
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
-from hyperspy_stereo.topology.result import ConditionRanking, NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import Source
 

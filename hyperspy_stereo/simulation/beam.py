@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.runtime.arguments import finite, require
+from hyperspy_stereo.simulation.checks import finite, require
 
 
 @dataclass(frozen=True, eq=False)

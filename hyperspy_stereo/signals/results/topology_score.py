@@ -12,9 +12,9 @@ from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
+from hyperspy_stereo.signals.results.topology import NetworkTopology
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
-from hyperspy_stereo.topology.result import NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import doubt_reference
 
