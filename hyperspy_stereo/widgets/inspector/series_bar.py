@@ -36,6 +36,7 @@ MAX_COLUMNS = 8  # of crops; with more recordings, a menu takes the place of the
 MAX_ROOMY_COLUMNS = 6  # whose heads have room for the word "Image"
 ROW_PX = 832
 CANDIDATE_PX = 124
+LEAD_FONT_PX = 11  # leaves room for counts of three digits
 FACTS_HEIGHT_PX = 32
 VECTOR_HEIGHT_PX = FACTS_HEIGHT_PX + 24
 ADVICE_ON_LINE = "Delete it only if no crop shows it between the pointers."
@@ -87,6 +88,8 @@ class SeriesBar:
             layout=rigid(142), tooltip="Next dangling end or unbalanced node; rings mark them"
         )
         self.next_place.on_click(self._go_to_next_place)
+        for button in (self.next_doubt, self.next_place):
+            button.style.font_size = f"{LEAD_FONT_PX}px"
         self.difference = widgets.Checkbox(description="Difference", indent=False, layout=rigid(86))
         self.difference.tooltip = "A missing line is dark, and a false line is bright"
         return widgets.HBox([self.next_doubt, self.next_place, self.difference])
