@@ -30,7 +30,7 @@ STORED_FUNCTIONS = (
     "engines.light_field.reconstruction.lines_from_cores",
     "engines.light_field.volume.find_cores",
     "lines.detection.lettering.find_lettering",
-    "lines.detection.neural_detector.detect_image",
+    "lines.detection.finding.find_lines",
     "lines.detection.polarity.find_polarity",
     "lines.fit.refine.refine_lines",
     "engines.matching.match.match_views",

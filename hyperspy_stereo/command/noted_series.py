@@ -103,7 +103,7 @@ class NotedSeries:
         )
         from hyperspy_stereo.series.reading.pixels import has_pixel_size, is_image
         from hyperspy_stereo.series.reading.points import find_saved_points
-        from hyperspy_stereo.series.reading.tags import read_convergence_angle
+        from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle
 
         for option, value, column in (
             ("--pixel", jobs[0].pixel, "pixel size"),

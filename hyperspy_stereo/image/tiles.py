@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import reduce
 
 import numpy as np
+from PIL import Image
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
@@ -105,6 +106,15 @@ def binned(image: np.ndarray, factor: int, crop: bool = False) -> np.ndarray:
     return reduce(np.add, (rows[:, k::factor] for k in range(factor))) / factor**2
 
 
+def binned_maximum(image: np.ndarray, factor: int) -> np.ndarray:
+    """Return the maxima of `factor` x `factor` px, in which thin lines keep their values."""
+    if factor == 1:
+        return image
+    image = np.pad(image, [(0, -n % factor) for n in image.shape], mode="edge")
+    rows = reduce(np.maximum, (image[k::factor] for k in range(factor)))
+    return reduce(np.maximum, (rows[:, k::factor] for k in range(factor)))
+
+
 def unbinned(image: np.ndarray, binning: int, shape: tuple[int, ...]) -> np.ndarray:
     """Return a binned image in its former shape, by repeating its pixels."""
     rows = np.minimum(np.arange(shape[0]) // binning, image.shape[0] - 1)
@@ -124,6 +134,23 @@ def resized(image: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
     given = torch.from_numpy(np.asarray(image - offset, np.float32))[None, None]
     found = interpolate(given, size=tuple(shape), mode="bilinear", antialias=True)
     return found[0, 0].numpy() + np.float32(offset)
+
+
+def reduced(image: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Resample an image to fewer pixels, which are as sharp as if they had been recorded so."""
+    picture = Image.fromarray(np.ascontiguousarray(image, np.float32))
+    return np.array(picture.resize(shape[::-1], Image.Resampling.BICUBIC, reducing_gap=3.0))
+
+
+def reduce_mask(mask: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
+    """Return a mask on a coarser grid, without the pixels that border on its outside."""
+    if mask.shape == shape:
+        return mask
+    rows, columns = (
+        ((np.arange(new) + 0.5) * old / new).astype(int)
+        for new, old in zip(shape, mask.shape, strict=True)
+    )
+    return ndi.minimum_filter(mask[rows][:, columns], 3)
 
 
 def lines_back(line: np.ndarray, shape: tuple[int, int], factor: float) -> np.ndarray:

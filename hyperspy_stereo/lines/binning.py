@@ -9,19 +9,7 @@ from itertools import pairwise
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus, is_ring
-
-# px of width that lines keep. The matcher and the fit were made for lines 2 to 8 px wide: wider
-# ones hold no more information, match worse, and take many times the memory and time.
-LEAST = 4.0
-
-
-def binning_factor(image: np.ndarray, mask: np.ndarray) -> int:
-    """Binning factor for a view, from the width of the lines in its mask."""
-    width = line_width(image, mask)
-    smallest = min(np.shape(image)) // 64  # views must stay views
-    return 1 if width is None else int(np.clip(width / LEAST, 1, max(smallest, 1)))
 
 
 def measured_mean(squares: np.ndarray, axis: tuple[int, ...]) -> np.ndarray:

@@ -5,19 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 import numpy as np
-from scipy import ndimage
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.tracing import trace_branches
 from hyperspy_stereo.records.summaries import format_with_error
 from hyperspy_stereo.runtime.code_pages import printable
 
 #: Mean length of lines of random direction over that of their projection (J. E. Bailey and
 #: P. B. Hirsch, Phil. Mag. 5 (1960) 485).
 ISOTROPIC_FACTOR = 4 / np.pi
-SMOOTHING_PX = 1.5  # along a line; the steps of its pixels would add up to 8 %
-MIN_LENGTH_PX = 5.0
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -92,17 +88,3 @@ class ProjectedLines:
         if self.removed_lines:
             text += f"; {self.removed_length:.4g} {self.units} were removed as artefacts"
         return printable(f"<ProjectedLines: {text}>")
-
-
-def trace_projected_lines(mask: np.ndarray) -> list[np.ndarray]:
-    """Return the smooth centre lines (N, 2) of a mask, px."""
-    lines = []
-    branches = trace_branches(mask)
-    for points, ends in zip(branches.paths, branches.junctions, strict=True):
-        head, tail = (branches.centres[[end]] if end >= 0 else np.zeros((0, 2)) for end in ends)
-        whole = np.vstack([head, points, tail])
-        smooth = ndimage.gaussian_filter1d(whole, SMOOTHING_PX, axis=0, mode="nearest")
-        smooth[[0, -1]] = whole[[0, -1]]
-        if (ends >= 0).all() or arc_length(smooth)[-1] >= MIN_LENGTH_PX:
-            lines.append(smooth)
-    return lines

@@ -11,8 +11,12 @@ from numpy.lib.stride_tricks import sliding_window_view
 from scipy import ndimage
 from skimage.morphology import skeletonize
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.image.smoothing import gaussian, squared_distance
 from hyperspy_stereo.runtime.compiled import compiled, compiled_part
+
+CENTRE_SIGMA_PX = 1.5  # along a centre line; the steps of its pixels would add up to 8 %
+MIN_CENTRE_LINE_PX = 5.0
 
 
 @dataclass(frozen=True)
@@ -124,6 +128,20 @@ def trace_branches(mask: np.ndarray, spur: float = 7.0) -> Branches:
     count = np.bincount(number)[:, None]
     centres = np.column_stack([np.bincount(number, along) for along in (columns, rows)]) / count
     return Branches([points[a:b] for a, b in pairwise(bounds)], ends, closed, centres - 1.0)
+
+
+def trace_centre_lines(mask: np.ndarray) -> list[np.ndarray]:
+    """Return the smooth centre lines (n, 2) of a mask, from junction to junction, in px."""
+    lines = []
+    branches = trace_branches(mask)
+    for points, ends in zip(branches.paths, branches.junctions, strict=True):
+        head, tail = (branches.centres[[end]] if end >= 0 else np.zeros((0, 2)) for end in ends)
+        whole = np.vstack([head, points, tail])
+        smooth = ndimage.gaussian_filter1d(whole, CENTRE_SIGMA_PX, axis=0, mode="nearest")
+        smooth[[0, -1]] = whole[[0, -1]]
+        if (ends >= 0).all() or arc_length(smooth)[-1] >= MIN_CENTRE_LINE_PX:
+            lines.append(smooth)
+    return lines
 
 
 def _label_skeleton(skeleton: np.ndarray) -> tuple[np.ndarray, np.ndarray, int]:

@@ -57,6 +57,7 @@ NOT_SETTINGS = (
     "images",
     "boundary",
     "removed",
+    "causes",
 )
 
 

@@ -68,7 +68,7 @@ def reconstruct_series(
     polarity: str | None = None,
     refine: bool | None = None,
     collection_angle: float | None = None,
-    roi: BaseROI | None = None,
+    roi: BaseROI | np.ndarray | None = None,
     points: Mapping[int | str, ArrayLike] | str | os.PathLike | None = None,
     lines_without_depth: bool = False,
     keep_look_alikes: bool = False,
@@ -155,7 +155,7 @@ def reconstruct_series(
         afterwards.
     collection_angle : float, optional
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
-    roi : RectangularROI, CircleROI or PolygonROI, optional
+    roi : RectangularROI, CircleROI, PolygonROI or mask, optional
         The grain or the part of the first image that is reconstructed.
     points : dict or path, optional
         Three or more corresponding points, for images that cannot be registered automatically. A

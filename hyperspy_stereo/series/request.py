@@ -53,7 +53,7 @@ class OperatorNotes:
 class Options:
     """How a series is reconstructed, by the arguments of these names."""
 
-    roi: BaseROI | None = None
+    roi: BaseROI | np.ndarray | None = None
     refine: bool | None = None
     microscope: DislocationNetwork | str | os.PathLike | None = None
     lines_without_depth: bool = False

@@ -10,11 +10,9 @@ import numpy as np
 from hyperspy.signals import LazySignal2D
 
 from hyperspy_stereo.geometry.points import check_thickness
-from hyperspy_stereo.image.burnt_in import data_strips
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.image.ridge_detector import STRICT
-from hyperspy_stereo.lines.detection.view_maps import Removed
+from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 from hyperspy_stereo.records.provenance import record_of, variable_name
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
@@ -23,10 +21,16 @@ from hyperspy_stereo.records.warning_classes import (
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
+from hyperspy_stereo.signals.steps.decisions import stack_decisions, write_decisions
+from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
 from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
+from hyperspy_stereo.signals.steps.measuring import (
+    check_probabilities,
+    lines_of_view,
+    measure_foil_fraction,
+)
 from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.steps.showing.cards import show_views
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
@@ -50,7 +54,7 @@ class DislocationMap(ViewStack):
 
     Navigation axis = view; one 2-D array is a map of one view. The images that the map was made
     from, the probability of boundaries, and what was removed lie in ``metadata.Stereo.Detection``
-    (`images`, `boundary`, `removed`), and are sliced together with the map.
+    (`images`, `boundary`, `removed`, `causes`), and are sliced together with the map.
 
     See Also
     --------
@@ -67,7 +71,17 @@ class DislocationMap(ViewStack):
         "metadata.Stereo.Detection.images",
         "metadata.Stereo.Detection.boundary",
         "metadata.Stereo.Detection.removed",
+        "metadata.Stereo.Detection.causes",
     ]
+
+    def _slicer(self, slices: Any, isNavigation: bool | None = None, out: Any = None) -> Any:
+        decisions = stack_decisions(self)
+        result = super()._slicer(slices, isNavigation, out=out)
+        if decisions is not None and self.axes_manager.navigation_dimension == 1:
+            views = self._get_array_slices(slices, isNavigation)[0]
+            kept = decisions[views].reshape(-1, decisions.shape[1])
+            write_decisions(result if out is None else out, kept)
+        return result
 
     def _repr_html_(self) -> str | None:
         return show_views(self)
@@ -107,7 +121,7 @@ class DislocationMap(ViewStack):
         pair._check_images(1)
         log = WarningLog()
         array = np.asarray(masks)
-        _probabilities(array)
+        check_probabilities(array)
         expected = tuple(pair._views_array().shape)
         if array.shape != expected:
             raise ValueError(
@@ -152,7 +166,7 @@ class DislocationMap(ViewStack):
         if not 0 <= level < 1:
             raise ValueError(f"threshold must lie between 0 and 1, got {level:g}.")
         self._check_images(1)
-        return _probabilities(np.asarray(self._views_array())) > level
+        return check_probabilities(self._views_array()) > level
 
     def doubtful_mask(self) -> np.ndarray:
         """Pixels of :meth:`mask` whose length should not be trusted, (V, H, W) bool.
@@ -287,7 +301,7 @@ class DislocationMap(ViewStack):
         if self._lazy:
             maps = in_memory(self, show_progressbar)
             warn_of_views(maps)
-        probability = _probabilities(np.asarray(maps._views_array()))
+        probability = check_probabilities(maps._views_array())
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
         tracer = trace_pair if suits_tracing(views.seen) else None
@@ -296,9 +310,7 @@ class DislocationMap(ViewStack):
         )
         lines = DislocationNetwork._of(matched)
         warn_if_matched_flat(maps, lines)
-        if views.images is not None and bears_text(self):
-            is_blank = np.any([blank_margins(image) for image in views.images], axis=0)
-            lines.foil_fraction = 1 - float(is_blank.mean())
+        lines.foil_fraction = measure_foil_fraction(maps)
         return lines, {
             "disparity_range": disparity_range,
             "refine": refine,
@@ -309,7 +321,11 @@ class DislocationMap(ViewStack):
         }
 
     def measure(
-        self, thickness: float | None = None, thickness_error: float = 0.0, view: int = 0
+        self,
+        thickness: float | None = None,
+        thickness_error: float = 0.0,
+        view: int = 0,
+        roi: Any = None,
     ) -> ProjectedLines:
         """Return the lines of one image in its plane, with their length and density.
 
@@ -320,13 +336,16 @@ class DislocationMap(ViewStack):
             density needs it.
         view : int
             Number of the view, if there are several.
+        roi : RectangularROI, CircleROI, PolygonROI or mask, optional
+            The part of the image to measure, in its unit. Where a map is NaN, as outside a ROI that
+            was applied to it, it is not measured either.
 
         Returns
         -------
         ProjectedLines
             With `total_length`, `density` and `density_error`. The density assumes that lines run
-            in all directions alike, and misses those that this reflection does not show. Data
-            strips, blank margins and lettering do not count as area. `removed_lines` and
+            in all directions alike, and misses those that this reflection does not show. Vacuum,
+            opaque parts, margins and lettering do not count as area. `removed_lines` and
             `removed_length` are what the detection has taken for fringes, traces or boundaries.
 
         Examples
@@ -336,27 +355,25 @@ class DislocationMap(ViewStack):
         >>> round(DislocationMap(mask).measure().total_length / 10)
         6
         """
-        from hyperspy_stereo.lines.projected import ProjectedLines, trace_projected_lines
+        from hyperspy_stereo.lines.projected import ProjectedLines
 
         self._check_images(1)
         view, (pixel_size, units) = self._check_view(view), self._image_axes()
         foil = np.nan, np.nan
         if thickness is not None:
             foil = check_thickness(thickness, thickness_error, units)
-        mask, inside, images = self.mask()[view], self._inside_scan(), self.attached("images")
-        is_specimen = np.ones(mask.shape, bool) if inside is None else inside.copy()
-        if images is not None and inside is None:
-            rows = np.flatnonzero(~data_strips(images[view]))
-            is_specimen[:] = False
-            is_specimen[rows] = ~blank_margins(images[view][rows])
-        look_alikes = []
-        if (removed := self.attached("removed")) is not None:
-            # The rim of a margin is masked with it, but shows the specimen.
-            is_specimen &= (removed[view] != Removed.DRAWING) | widened(~is_specimen)
-            look_alikes = trace_projected_lines(removed[view] == Removed.LOOK_ALIKE)
-        lines = [pixel_size * line for line in trace_projected_lines(mask)]
-        area = float(is_specimen.sum()) * pixel_size**2
-        removed_lines = [pixel_size * line for line in look_alikes]
+        result = lines_of_view(in_memory(self) if self._lazy else self, view, roi)
+        if result.decisions.area_fraction == 0:
+            raise ValueError(
+                "This image has no valid area: it is NaN, blank or outside the roi everywhere. "
+                "plot_overlay() shows the excluded area in green."
+            )
+        pieces = result.pieces
+        lines, removed_lines = (
+            [pixel_size * pieces.join(run) for run in pieces.group(is_chosen)]
+            for is_chosen in (pieces.doubts < 0, pieces.doubts > 0)
+        )
+        area = result.decisions.area_fraction * result.line.size * pixel_size**2
         return ProjectedLines(lines, area, *foil, units, removed_lines)
 
     def edit(self, path: str | Path | None = None, **settings: Any) -> LineEditor:
@@ -481,7 +498,7 @@ class DislocationMap(ViewStack):
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines and boundaries on top; returns the axes.
 
-        Lines that were removed as artefacts are purple, and lettering that was left out is green.
+        Lines that were removed as artefacts are purple, and the excluded area is green.
         `kwargs` are passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
         """
         from hyperspy_stereo.plotting.overlay import plot_detection
@@ -493,8 +510,8 @@ class DislocationMap(ViewStack):
         lines, images, boundary = shown.data, shown.attached("images"), shown.attached("boundary")
         pixel_size, units = self._image_axes()
         if (removed := shown.attached("removed")) is not None:
-            kwargs.setdefault("look_alikes", removed[0] == Removed.LOOK_ALIKE)
-            kwargs.setdefault("drawings", removed[0] == Removed.DRAWING)
+            kwargs.setdefault("look_alikes", removed[0] == REMOVED_LINE)
+            kwargs.setdefault("drawings", removed[0] == REMOVED_AREA)
         return plot_detection(
             lines if images is None else shown._shown(images)[0],
             lines,
@@ -505,9 +522,10 @@ class DislocationMap(ViewStack):
         )
 
     def attached(self, name: str) -> np.ndarray | None:
-        """The `images`, `boundary` or `removed` map that travels with this map, (V, H, W), or None.
+        """The `images`, `boundary`, `removed` or `causes` of this map, (V, H, W), or None.
 
-        `removed` is 1 on drawings and margins, 2 on lines that are no dislocations, and else 0.
+        `removed` is 1 on the excluded area, 2 on lines that are no dislocations, and else 0.
+        `causes` says why, by the numbers of :doc:`the metadata </reference/metadata>`.
 
         Raises
         ------
@@ -539,17 +557,3 @@ class LazyDislocationMap(LazySignal2D, DislocationMap):
             compute_map(self, None).save(*args, **options)
         else:
             super().save(*args, **options)
-
-
-def _probabilities(array: np.ndarray) -> np.ndarray:
-    """Refuse what cannot be a probability."""
-    if np.iscomplexobj(array) or array.dtype.kind not in "buif":
-        raise TypeError(f"a map of lines must contain real numbers, got dtype {array.dtype}.")
-    if not np.isfinite(array).all():
-        raise ValueError("the map contains NaN or infinite values; set them to 0 (no line) first.")
-    if array.size and (array.min() < 0 or array.max() > 1):
-        raise ValueError(
-            f"a map of lines must contain probabilities from 0 to 1, got {array.min():g} to "
-            f"{array.max():g}: divide a mask by its maximum, or call detect_dislocations()."
-        )
-    return array

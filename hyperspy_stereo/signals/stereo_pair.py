@@ -413,23 +413,27 @@ class StereoPair(ViewStack):
             "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
             ``augment=True`` makes more passes, slower and a little better; ``second_look=True``
             traces pile-ups, and removes slip traces, fringes, curtains and particles;
-            ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which is otherwise
-            read from each image; ``scales``, ``device``.
+            ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which otherwise
+            follows from ``mode``, such as "BF-TEM", from the file, or from each image; ``scales``,
+            ``device``.
             "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
+            Both: ``roi``, a RectangularROI, CircleROI or PolygonROI in the unit of the images, or a
+            mask, chooses the part of each view whose lines are wanted; ``holes=False`` keeps even
+            areas that would be excluded as vacuum or as opaque.
 
         Returns
         -------
         DislocationMap, or MapSeries of a time series
             Probability of a line in each view; lazy if this is. ``metadata.Stereo.Detection`` holds
             the images, the map of boundaries, the method and its settings, the name, version and
-            SHA-256 of its weights, and the threshold.
+            SHA-256 of its weights, the threshold, and the `Decisions` about each view.
 
         Raises
         ------
         TypeError, ValueError
             If the method or an option is unknown, an option belongs to the other method, the
-            weights cannot be used, or a view holds NaN or is too small.
+            weights cannot be used, or a view is too small.
 
         Notes
         -----

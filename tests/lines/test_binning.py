@@ -7,7 +7,8 @@ import pytest
 
 from hyperspy_stereo import DislocationMap, StereoPair
 from hyperspy_stereo.lines import DislocationNetwork, match_views
-from hyperspy_stereo.lines.binning import binned, binning_factor
+from hyperspy_stereo.lines.binning import binned
+from hyperspy_stereo.lines.detection.scale import binning_factor
 from hyperspy_stereo.lines.fit import find_view_errors, residual_maps
 
 SHAPE = (301, 340)  # not multiples of what is joined

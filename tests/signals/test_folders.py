@@ -23,9 +23,9 @@ from hyperspy_stereo import (
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.lines.detection.polarity import Polarity
 from hyperspy_stereo.records.warning_classes import defer_warnings
-from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
+from hyperspy_stereo.signals.steps.settings import tags
 from tests.signals.test_logbook import TEM, TILTS, as_signal, foil, pair, read  # noqa: F401
 
 # ruff: noqa: F811 - `read` is a fixture

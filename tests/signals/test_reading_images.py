@@ -11,7 +11,8 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.engines.multiview.preparing import binning_for, find_holes, fine_binning_for
+from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
+from hyperspy_stereo.image.blank_areas import find_holes
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images

@@ -45,7 +45,8 @@ from hyperspy_stereo.engines.matching.subpixel import (
     smooth_along,
 )
 from hyperspy_stereo.geometry.views import as_offsets
-from hyperspy_stereo.lines.binning import binned, binning_factor, unbinned
+from hyperspy_stereo.lines.binning import binned, unbinned
+from hyperspy_stereo.lines.detection.scale import binning_factor
 from hyperspy_stereo.lines.matches import MatchedLines, MatchSettings, MatchStatus
 from hyperspy_stereo.lines.tracing import (
     Chains,

@@ -1,4 +1,4 @@
-"""Binning of the images of a series, and their holes."""
+"""Binning of the images of a series, as they are kept in memory and for the fit of contrast."""
 
 from __future__ import annotations
 
@@ -17,16 +17,6 @@ MAX_STEP_NM = 4.5
 MIN_SIDE_PX = 64
 MAX_FILLED_SIDE_PX = 256  # a larger image is filled from a binned copy
 MIN_VALID_FRACTION = 0.75  # of the original pixels in a valid binned one
-SMOOTHING_PX = 1.0
-
-# A hole is measured against the contrast from the brightest to the dark parts of the image.
-HOLE_TOLERANCE = 0.06  # within which vacuum is even
-MIN_HOLE_GAP = 0.15  # by which nearly all of the foil is darker than vacuum
-MAX_BRIGHT_FOIL_FRACTION = 0.02
-MIN_HOLE_RADIUS_PX = 4
-HOLE_EDGE_PX = 3
-MIN_HOLE_FRACTION = 0.01
-MIN_FOIL_FRACTION = 0.25
 
 
 def fine_binning_for(shape: tuple[int, ...], pixel_size: float) -> int:
@@ -66,30 +56,3 @@ def bin_and_mask(
     halved, _ = bin_and_mask(means, ~is_valid, 2)
     filling = unbinned(ndi.uniform_filter(halved, 3), 2, means.shape)
     return np.where(is_valid, means, filling).astype(np.float32), is_valid
-
-
-def find_holes(image: np.ndarray) -> np.ndarray:
-    """Return the mask of vacuum: even areas with a sharp edge, far brighter than all of the foil.
-
-    The bright side of a bend contour or a fringe fades into the rest, and so is no hole.
-    """
-    nothing = np.zeros(image.shape, bool)
-    smooth = ndi.gaussian_filter(image, SMOOTHING_PX)
-    dark, vacuum = np.quantile(smooth, [0.1, 1 - MIN_HOLE_FRACTION / 2])
-    contrast = vacuum - dark
-    is_bright = smooth > vacuum - HOLE_TOLERANCE * contrast
-    is_core = ndi.distance_transform_edt(is_bright) > MIN_HOLE_RADIUS_PX
-    if is_bright.all() or not is_core.any():
-        return nothing
-    bright_areas = ndi.binary_propagation(is_core, mask=is_bright)
-    is_hole = ndi.distance_transform_edt(~bright_areas) <= HOLE_EDGE_PX
-    if bright_areas.mean() < MIN_HOLE_FRACTION or is_hole.mean() > 1 - MIN_FOIL_FRACTION:
-        return nothing
-    is_bright_foil = smooth[~is_hole] > vacuum - MIN_HOLE_GAP * contrast
-    # The edge is sharp if the foil is already dark right beside it.
-    is_rim = ndi.binary_dilation(is_hole) & ~is_hole
-    is_sharp = np.median(smooth[is_rim]) < (vacuum + np.median(smooth[~is_hole])) / 2
-    has_lines = ndi.binary_fill_holes(is_hole).sum() > is_hole.sum()
-    if is_bright_foil.mean() > MAX_BRIGHT_FOIL_FRACTION or has_lines or not is_sharp:
-        return nothing
-    return is_hole

@@ -21,7 +21,6 @@ from hyperspy_stereo.engines.multiview.posing.pair import (
 )
 from hyperspy_stereo.engines.multiview.sightings import sight_lines
 from hyperspy_stereo.engines.multiview.tracing.search import trace_lines
-from hyperspy_stereo.engines.multiview.views.detecting import LINE_WIDTH_PX
 from hyperspy_stereo.engines.multiview.views.line_view import (
     MIN_CURVE_PROBABILITY,
     MIN_SIDE_PX,
@@ -30,8 +29,8 @@ from hyperspy_stereo.engines.multiview.views.line_view import (
 from hyperspy_stereo.geometry.views import ViewGeometry, stereo_angle
 from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.lines.detected_views import DetectedViews
-from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
+from hyperspy_stereo.lines.detection.scale import choose_tracing_pixel
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.registration.pair import LinePose, on_working_grid
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
@@ -74,9 +73,7 @@ def views_of_maps(
     if images is None:
         is_valid = np.ones(shape, bool)
         return [LineView(each, each, is_valid, np.zeros(2)) for each in maps], 1.0
-    widths = [width for width in map(line_width, images, maps) if width is not None]
-    wanted = np.mean(widths) / LINE_WIDTH_PX if widths else 1.0
-    pixel_size = float(max(min(wanted, shape.min() / MIN_SIDE_PX), 1.0))
+    pixel_size = choose_tracing_pixel(images, maps)
 
     def reduce(array: np.ndarray, order: int) -> np.ndarray:
         reduced = tuple((shape / pixel_size).astype(int))

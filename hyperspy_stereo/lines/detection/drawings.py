@@ -13,7 +13,7 @@ from hyperspy_stereo.image.burnt_in import (
     picture_rows,
 )
 from hyperspy_stereo.image.margins import blank_margins, widened
-from hyperspy_stereo.image.tiles import unbinned
+from hyperspy_stereo.image.tiles import binned, unbinned
 from hyperspy_stereo.lines.detection.lettering import find_lettering
 
 MIN_SAMPLE_SIDE_PX = 640  # of the sample in which drawings are sought; they grow with an image
@@ -25,23 +25,22 @@ MIN_GAP_PX = 9  # between drawings; a narrower strip of the specimen shows no li
 def find_drawings(
     image: np.ndarray, other: np.ndarray | None = None, device: str | None = None
 ) -> np.ndarray:
-    """Return the mask of lettering, data strips, margins, and pixels that are no numbers.
+    """Return the mask of lettering, data strips and margins in a finite image.
 
     Faint text is also recognised by standing at the same position in an `other` image of the same
-    shape.
+    shape, which may be the image itself.
     """
-    is_drawn = ~np.isfinite(image)
-    image = _finite(image)
     stride = max(min(image.shape) // MIN_SAMPLE_SIDE_PX, 1)
     sample = np.s_[::stride, ::stride]
-    in_sample = _find_plain_areas(image[sample], None if other is None else _finite(other[sample]))
-    if in_sample.any():
-        is_drawn |= unbinned(widened(in_sample), stride, image.shape) if stride > 1 else in_sample
+    is_drawn = _find_plain_areas(image[sample], None if other is None else other[sample])
+    if stride > 1:
+        is_drawn = widened(is_drawn)
     rows = picture_rows(is_drawn)
-    is_drawn[rows] |= find_lettering(image[rows], device)
-    if not is_drawn.any():
-        return is_drawn
-    return ndimage.minimum_filter(ndimage.maximum_filter(is_drawn, MIN_GAP_PX), MIN_GAP_PX)
+    is_drawn[rows] |= find_lettering(binned(image, stride)[rows], device)
+    if is_drawn.any():
+        gap = max(MIN_GAP_PX // stride, 1) | 1
+        is_drawn = ndimage.minimum_filter(ndimage.maximum_filter(is_drawn, gap), gap)
+    return unbinned(is_drawn, stride, image.shape)
 
 
 def _find_plain_areas(image: np.ndarray, other: np.ndarray | None) -> np.ndarray:
@@ -56,11 +55,6 @@ def _find_plain_areas(image: np.ndarray, other: np.ndarray | None) -> np.ndarray
     if bars.mean() < MAX_BAR_FRACTION:
         is_drawn[rows] |= bars
     return is_drawn
-
-
-def _finite(image: np.ndarray) -> np.ndarray:
-    is_finite = np.isfinite(image)
-    return image if is_finite.all() else np.where(is_finite, image, np.median(image[is_finite]))
 
 
 def _noise(image: np.ndarray) -> float:

@@ -90,8 +90,23 @@ class Features:
 
 def read_features(image: np.ndarray, device: str | None = None) -> Features:
     """Return the features of an image whose lines are dark, and about five pixels wide."""
+    return decode_outputs(_apply_network(image, device))
+
+
+def read_doubt(image: np.ndarray, device: str | None = None) -> np.ndarray:
+    """Return only the `Features.doubt` of such an image."""
+    return _decode_doubt(_apply_network(image, device))
+
+
+def _apply_network(image: np.ndarray, device: str | None) -> np.ndarray:
     network = load_network(checked_device(device))
-    return decode_outputs(in_tiles(network.logits, normalised(image), multiple=network.multiple))
+    return in_tiles(network.logits, normalised(image), multiple=network.multiple)
+
+
+def _decode_doubt(outputs: np.ndarray) -> np.ndarray:
+    of_dislocation, of_others = outputs[Origin.DISLOCATION], outputs[1 : len(Origin)]
+    highest = of_others.max(axis=0)
+    return highest + np.log(np.exp(of_others - highest).sum(axis=0)) - of_dislocation
 
 
 def load_network(device: str) -> Network:
@@ -101,14 +116,13 @@ def load_network(device: str) -> Network:
 
 def decode_outputs(outputs: np.ndarray) -> Features:
     """Return the features for the outputs (channels, H, W) of the U-Net."""
-    of_dislocation, of_others = outputs[Origin.DISLOCATION], outputs[1 : len(Origin)]
+    of_others = outputs[1 : len(Origin)]
     highest = of_others.max(axis=0)
     origin = np.zeros(highest.shape, np.uint8)
     for number, logits in enumerate(of_others, start=1):  # faster than argmax across channels
         origin[logits == highest] = number
-    doubt = highest + np.log(np.exp(of_others - highest).sum(axis=0)) - of_dislocation
     return Features(
-        doubt=doubt.astype(np.float16),
+        doubt=_decode_doubt(outputs).astype(np.float16),
         origin=origin,
         plane=outputs[PLANE].astype(np.float16),
         loops=_find_ellipses(outputs),

@@ -9,14 +9,16 @@ from skimage.morphology import skeletonize
 from hyperspy_stereo.image.ground import without_ground
 
 
-def line_width(image: np.ndarray, line: np.ndarray, threshold: float = 0.5) -> float | None:
+def line_width(
+    image: np.ndarray, line: np.ndarray, threshold: float = 0.5, n_profiles: int = 600
+) -> float | None:
     """Median full width in px at half of the contrast of the lines that were detected."""
     fewest = 40  # px of centre line below which nothing is said
     mask = np.asarray(line, np.float32) > threshold
     ys, xs = np.nonzero(skeletonize(mask))
     if len(ys) < fewest:
         return None
-    chosen = np.linspace(0, len(ys) - 1, min(600, len(ys))).astype(int)
+    chosen = np.linspace(0, len(ys) - 1, min(n_profiles, len(ys))).astype(int)
     ys, xs = ys[chosen], xs[chosen]
 
     # Unit vectors across the lines: (cos, sin) is the direction of the larger second derivative,

@@ -10,6 +10,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.bad_pixels import LIMIT
+from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.neural.device import full_precision
 from hyperspy_stereo.neural.weights import load_weights, restore
 
@@ -18,8 +19,15 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.neural.unet import ResidualUNet
 
+Maps = tuple[np.ndarray, np.ndarray]  # the probabilities (H, W) of lines and of boundaries
+
 APPEARANCE_TILE_PX = 512
 MIN_ACTIVATION = 0.01  # added before the logarithm, so that silent channels do not count
+
+
+def scale_shape(shape: tuple[int, ...], scale: float) -> tuple[int, int]:
+    """Return the shape of an image that is enlarged by a factor, and stays large enough to read."""
+    return max(SMALLEST, round(shape[0] * scale)), max(SMALLEST, round(shape[1] * scale))
 
 
 def normalised(image: np.ndarray) -> np.ndarray:

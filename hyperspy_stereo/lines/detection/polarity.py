@@ -28,10 +28,12 @@ MIN_FIRST_SCALE = 0.5  # at a smaller one, fine lines vanish
 LAPLACE_SIGMA_PX = 1.5
 DETAIL_SIGMAS_PX = (1.0, 6.0)
 MIN_LENGTH_PX = 40  # of lines; less tells nothing
+PRIOR_LENGTH_PX = 40.0  # of lines that vote for neither side, so that few votes leave a doubt
+TRACE_EXPONENT = 3  # of the probability that a line is no trace, by which its vote counts
 # Magnitudes of `Polarity.balance`:
 MIN_SURE_BALANCE = 0.25
 MIN_DISTINCT_BALANCE = 0.5  # from which an image is believed against others; fringes give less
-MIN_OBVIOUS_BALANCE = 0.75  # from which the negative is not looked at
+MIN_OBVIOUS_BALANCE = 0.75  # from which an image that agrees with its mode is not inverted too
 
 
 class Polarity(NamedTuple):
@@ -76,20 +78,38 @@ def check_polarity(polarity: object) -> str:
 
 
 def find_polarity(
-    image: np.ndarray, valid: np.ndarray | None = None, device: str | None = None
+    image: np.ndarray,
+    valid: np.ndarray | None = None,
+    device: str | None = None,
+    expected: bool | None = None,
 ) -> Polarity:
-    """Return the polarity of the lines in the `valid` pixels of an image (H, W)."""
+    """Return the polarity of the lines in the `valid` pixels of an image (H, W).
+
+    It takes less time to confirm that the lines are dark, or bright, if that is `expected`.
+    """
     image, is_dead = live_image(np.asarray(image, np.float32), valid)
     if is_dead.all() or min(image.shape) < SMALLEST:
         return Polarity(True, 0.0)
     image = despike(image) if out_of_range(image) else image
     samples = list(_take_samples(image, ~is_dead))
     sign = 1 if has_dark_details(samples[0][0]) else -1
+    is_expected = expected == (sign > 0)
     for sample, is_live in samples:
-        balance = sign * _measure_balance(sign * sample, is_live, device)
+        balance = sign * _measure_balance(sign * sample, is_live, is_expected, device)
         if balance:
             return Polarity(balance > 0, balance)
     return Polarity(sign > 0, 0.0)
+
+
+def decide_polarity(
+    image: np.ndarray, valid: np.ndarray, given: str, expected: bool | None, device: str | None
+) -> Polarity:
+    """Return the `given` polarity, or that of the lines and of the mode, which `expected` dark."""
+    if check_polarity(given) != AUTOMATIC:
+        return Polarity(given == DARK, 0.0)
+    measured = find_polarity(image, valid, device, expected)
+    is_dark = measured.is_dark if expected is None or measured.is_distinct else expected
+    return Polarity(is_dark, measured.balance)
 
 
 def combine_polarities(polarities: Sequence[Polarity]) -> Polarity:
@@ -121,23 +141,26 @@ def _take_samples(image: np.ndarray, is_live: np.ndarray) -> Iterator[tuple[np.n
         yield resized(image[window], (height, width)), live_fraction > 0.99
 
 
-def _measure_balance(image: np.ndarray, is_live: np.ndarray, device: str | None) -> float:
+def _measure_balance(
+    image: np.ndarray, is_live: np.ndarray, is_expected: bool, device: str | None
+) -> float:
     """Return the `Polarity.balance` of an image whose strongest details are dark."""
     curvature = ndimage.gaussian_laplace(image - np.mean(image), LAPLACE_SIGMA_PX)
     # The root keeps a few strong features from outvoting many lines.
     contrast = np.sign(curvature) * np.sqrt(np.abs(curvature))
     weights = _weigh_centre_lines(image, device) * is_live
-    is_enough = np.count_nonzero(weights) >= MIN_LENGTH_PX
-    if is_enough and (balance := _balance(weights * contrast)) >= MIN_OBVIOUS_BALANCE:
+    may_suffice = is_expected and np.count_nonzero(weights) >= MIN_LENGTH_PX
+    if may_suffice and (balance := _balance(weights * contrast)) >= MIN_OBVIOUS_BALANCE:
         return balance
 
     # The networks favour dark lines, so that they must see both polarities.
     weights += _weigh_centre_lines(-image, device) * is_live
     if np.count_nonzero(weights) < MIN_LENGTH_PX:
         return 0.0
-    if_dark, if_bright = (_find_traces(sign * image, device) for sign in (1, -1))
-    weights *= 1 - np.where(contrast > 0, if_dark, if_bright)
-    return _balance(weights * contrast)
+    # The flank of a bright trace is a dark line, so that a trace of either polarity silences both.
+    trace = np.maximum(_find_traces(image, device), _find_traces(-image, device))
+    undecided = PRIOR_LENGTH_PX * float(np.abs(contrast[weights > 0]).mean())
+    return _balance(weights * (1 - trace) ** TRACE_EXPONENT * contrast, undecided)
 
 
 def _weigh_centre_lines(image: np.ndarray, device: str | None) -> np.ndarray:
@@ -157,6 +180,6 @@ def _apply(weights: str, image: np.ndarray, device: str | None) -> np.ndarray:
     return in_tiles(network, normalised(image), multiple=network.multiple)
 
 
-def _balance(votes: np.ndarray) -> float:
-    total = float(np.abs(votes).sum())
+def _balance(votes: np.ndarray, undecided: float = 0.0) -> float:
+    total = float(np.abs(votes).sum()) + undecided
     return float(votes.sum()) / total if total else 0.0

@@ -6,12 +6,19 @@ fail: in arrays of fine lines, and on slip traces and fringes.
 
 from __future__ import annotations
 
+import os
+from typing import NamedTuple
+
 import numpy as np
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.margins import widened
-from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.image.smoothing import gaussian
+from hyperspy_stereo.image.tiles import resized, unbinned
+from hyperspy_stereo.lines.detection.detector import load_detector
+from hyperspy_stereo.lines.detection.features import read_doubt
+from hyperspy_stereo.lines.detection.network import Maps, scale_shape
 
 SECOND_WEIGHTS = "detector-strained-1"
 ENLARGEMENT = 1.5  # over the scale of the first look
@@ -20,17 +27,57 @@ FILL_SIGMA_PX = 4.0  # of the image as it is given
 CONTRAST_WINDOW_PX = 65
 MIN_LOCAL_CONTRAST = 0.1  # of the whole image's, lest blank areas become noise
 ARRAY_SIGMA_PX = 12.0  # a neighbourhood of about five lines
+DENSITY_CELL_PX = 3
 MIN_ARRAY_DENSITY = 0.06  # length of parallel lines per area, 1/px
 EDGE_ARRAY_DENSITY = 0.03  # to which an array extends, once it is found
 MIN_ARRAY_AREA_PX = 1000
 MIN_PARALLEL_FRACTION = 0.75  # of the length; moiré and mottle are traced as a mesh
 MIN_CENTRE_PROBABILITY = 0.3
 MIN_LINE_PROBABILITY = 0.1
-LOOK_ALIKE_SIGMA_PX = 3.0
-# By how much a boundary is more probable than a line: in the core of a look-alike, and at its edge
-MIN_CORE_EXCESS = 0.7
-MIN_EDGE_EXCESS = 0.4
-MIN_CORE_LENGTH_PX = 60  # a shorter piece may be a straight dislocation
+
+
+class SecondLook(NamedTuple):
+    """What two further networks see in an image (H, W).
+
+    Attributes
+    ----------
+    maps : two (h, w) ndarray
+        Probabilities of lines and of boundaries, on the grid of the enlarged image.
+    in_array : (H, W) bool ndarray
+        Where these lines form fine arrays.
+    doubt : ndarray
+        Log odds that a line is a fringe, a curtain or a particle, at the scale of the first look.
+    """
+
+    maps: Maps
+    in_array: np.ndarray
+    doubt: np.ndarray
+
+    def add_to(self, first: Maps) -> Maps:
+        """Return the maps of the first look, with the lines and the doubts of the second."""
+        line, boundary = first
+        second_boundary = resized(self.maps[1], line.shape).clip(0, 1)
+        is_line = line > MIN_LINE_PROBABILITY
+        boundary = np.where(is_line, np.maximum(boundary, second_boundary), boundary)
+        if not self.in_array.any():
+            return line, boundary
+        line = np.where(self.in_array, resize_crests(self.maps[0], line.shape), line)
+        return line, np.where(self.in_array, second_boundary, boundary)
+
+
+def take_second_look(image: np.ndarray, scale: float, device: str | None) -> SecondLook:
+    """Look again at an image with dark lines, which the first look has enlarged by `scale`."""
+    enlarged = resized(image, scale_shape(image.shape, scale * ENLARGEMENT))
+    maps = look_again(enlarged, SECOND_WEIGHTS, device)
+    in_array = resize_mask(find_arrays(maps[0]), image.shape)
+    doubt = read_doubt(resized(image, scale_shape(image.shape, scale)), device)
+    return SecondLook(maps, in_array, doubt)
+
+
+def look_again(image: np.ndarray, weights: str | os.PathLike, device: str | None = None) -> Maps:
+    """Return the calibrated probabilities of lines and boundaries from a second look's network."""
+    detector = load_detector(weights, device)
+    return detector.calibrate(detector.look(equalise_contrast(image)))
 
 
 def with_smooth_fill(image: np.ndarray, dead: np.ndarray) -> np.ndarray:
@@ -55,25 +102,32 @@ def equalise_contrast(image: np.ndarray) -> np.ndarray:
     return detail / np.sqrt(np.maximum(variance, min_variance))
 
 
-def parallel_density(line: np.ndarray, sigma: float) -> np.ndarray:
-    """Return the length per area, 1/px, by which lines of one direction outweigh those across."""
-    down, right = np.gradient(ndi.gaussian_filter(line, 1.0))
+def parallel_density(line: np.ndarray, centre: np.ndarray, sigma: float) -> np.ndarray:
+    """Return the length per area, 1/px, by which lines of one direction outweigh those across.
+
+    The mask `centre` has the centre lines of the map `line`.
+    """
+    down, right = np.gradient(gaussian(line, 1.0))
     # With the doubled angle, both flanks of a line agree and lines at right angles cancel.
-    direction = ndi.gaussian_filter((right + 1j * down) ** 2, 2.0)
-    centre = skeletonize(line > MIN_CENTRE_PROBABILITY)
-    direction = np.where(centre, direction / np.maximum(np.abs(direction), 1e-12), 0)
-    for _ in range(2):  # two boxes come close to a Gaussian, and are faster
-        # Not mirrored, which would make an array of one line along the edge.
-        direction = ndi.uniform_filter(direction, round(sigma * np.sqrt(6)), mode="constant")
-    return np.abs(direction)
+    doubled = [gaussian(part, 2.0)[centre] for part in (right**2 - down**2, 2 * right * down)]
+    units = doubled / np.maximum(np.hypot(*doubled), 1e-12)
+    # The density varies slowly, and is summed in cells of several pixels.
+    rows, columns = np.array(np.nonzero(centre)) // DENSITY_CELL_PX
+    sums = np.zeros((2, *(-(-side // DENSITY_CELL_PX) for side in line.shape)), np.float32)
+    np.add.at(sums, (slice(None), rows, columns), units)
+    # Not mirrored, which would make an array of one line along the edge.
+    sums = ndi.gaussian_filter(sums, sigma / DENSITY_CELL_PX, mode="constant", axes=(1, 2))
+    return unbinned(np.hypot(*sums) / DENSITY_CELL_PX**2, DENSITY_CELL_PX, line.shape)
 
 
 def find_arrays(line: np.ndarray) -> np.ndarray:
     """Return where the lines of the second look form fine arrays."""
-    density = parallel_density(line, ARRAY_SIGMA_PX)
+    centre = skeletonize(line > MIN_CENTRE_PROBABILITY)
+    density = parallel_density(line, centre, ARRAY_SIGMA_PX)
+    if np.count_nonzero(density > MIN_ARRAY_DENSITY) < MIN_ARRAY_AREA_PX:
+        return np.zeros(line.shape, bool)
     labels, n_regions = ndi.label(density > EDGE_ARRAY_DENSITY)
     cores = np.where(density > MIN_ARRAY_DENSITY, labels, 0).ravel()
-    centre = skeletonize(line > MIN_CENTRE_PROBABILITY)
     area = np.bincount(cores, minlength=n_regions + 1)
     length = np.bincount(cores, centre.ravel(), n_regions + 1)
     parallel_length = np.bincount(cores, density.ravel(), n_regions + 1)
@@ -82,49 +136,8 @@ def find_arrays(line: np.ndarray) -> np.ndarray:
     return is_array[labels]
 
 
-def find_look_alikes(line: np.ndarray, boundary: np.ndarray) -> np.ndarray:
-    """Return where the maps of the second look show long traces or fringes."""
-    excess = ndi.gaussian_filter(boundary - line, LOOK_ALIKE_SIGMA_PX)
-    cores, _ = ndi.label(excess > MIN_CORE_EXCESS)
-    lengths = [np.hypot(*cores[window].shape) for window in ndi.find_objects(cores)]
-    is_long = np.array([0.0, *lengths]) >= MIN_CORE_LENGTH_PX
-    labels, _ = ndi.label(excess > MIN_EDGE_EXCESS)
-    return np.isin(labels, np.unique(labels[is_long[cores]]))
-
-
-def merge_looks(
-    first: tuple[np.ndarray, np.ndarray], second: tuple[np.ndarray, np.ndarray]
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return the probabilities of lines and boundaries after the second look.
-
-    Parameters
-    ----------
-    first : two (H, W) arrays
-        Probabilities of lines and of boundaries from the first look.
-    second : two (h, w) arrays
-        The same from the second look, on the grid of the enlarged image.
-    """
-    line, boundary = first
-    fine_line, fine_boundary = second
-    shape = (line.shape[0], line.shape[1])
-
-    is_look_alike = _resize_mask(find_look_alikes(fine_line, fine_boundary), shape)
-    boundary = np.where(is_look_alike, np.maximum(line, boundary), boundary)
-    line = np.where(is_look_alike, 0, line)
-
-    # Lines that may be look-alikes stay, but carry the doubt.
-    second_boundary = resized(fine_boundary, shape).clip(0, 1)
-    boundary = np.where(
-        line > MIN_LINE_PROBABILITY, np.maximum(boundary, second_boundary), boundary
-    )
-
-    in_array = _resize_mask(find_arrays(fine_line), shape)
-    line = np.where(in_array, resize_crests(fine_line, shape), line)
-    boundary = np.where(in_array, second_boundary, boundary)
-    return line, boundary
-
-
-def _resize_mask(mask: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+def resize_mask(mask: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Resample a mask of wide areas."""
     return resized(mask.astype(np.float32), shape) > 0.5
 
 

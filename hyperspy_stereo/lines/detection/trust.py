@@ -9,6 +9,7 @@ from numpy.typing import ArrayLike
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
+from hyperspy_stereo.image.smoothing import gaussian, squared_distance
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.second_look import parallel_density
 
@@ -111,7 +112,7 @@ def line_statistics(
     length = int(centre.sum())
     if length == 0:
         return LineStatistics(0, np.nan, np.nan, np.nan, 0.0)
-    away = ndi.distance_transform_edt(~centre)
+    away = np.sqrt(squared_distance(np.ascontiguousarray(centre)))
     right, expected = float(probability[called].sum()), float(probability.sum())
     measured = line_width(image, probability, threshold)
     width = np.nan if measured is None else measured
@@ -132,7 +133,7 @@ def find_doubtful(
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return the pixels of lines that are in fine arrays, and those that may be look-alikes."""
     is_line = probability > threshold
-    density = parallel_density(is_line.astype(np.float32), ARRAY_SIGMA_PX)
+    density = parallel_density(is_line.astype(np.float32), skeletonize(is_line), ARRAY_SIGMA_PX)
     in_array = is_line & (density > MIN_ARRAY_DENSITY)
     return in_array, is_line & ~in_array & (boundary > MIN_BOUNDARY_PROBABILITY)
 
@@ -142,6 +143,7 @@ def warnings_for(
     probability: ArrayLike,
     threshold: float = 0.5,
     boundary: ArrayLike | None = None,
+    binning: int = 1,
 ) -> list[str]:
     """Reasons not to trust the detection in a view.
 
@@ -152,6 +154,8 @@ def warnings_for(
     boundary : (H, W) array_like, optional
         Probability of boundaries after a second look. With it, pile-ups and lines that may be
         slip traces or fringes are reported, with their position.
+    binning : int, default 1
+        By which the arrays were binned; positions and widths are given in the unbinned pixels.
 
     Returns
     -------
@@ -182,8 +186,9 @@ def warnings_for(
         )
     if found.width > LIMITS.widths[1]:
         messages.append(
-            f"the lines are {found.width:.0f} px wide, wider than the {LIMITS.widths[1]:g} px "
-            "that the detector was trained on: bin the views before the detection."
+            f"the lines are {binning * found.width:.0f} px wide, wider than the "
+            f"{binning * LIMITS.widths[1]:g} px that the detector was trained on: bin the views "
+            "before the detection."
         )
     if found.covered > LIMITS.most_covered:
         messages.append(
@@ -193,7 +198,8 @@ def warnings_for(
     min_certainty = LIMITS.least_certainty
     if boundary is not None:
         min_certainty = MIN_MICROGRAPH_CERTAINTY
-        messages += _doubtful_parts(np.asarray(probability), np.asarray(boundary), threshold)
+        maps = np.asarray(probability), np.asarray(boundary)
+        messages += _doubtful_parts(*maps, threshold, binning)
     if found.certainty < min_certainty:
         messages.append(
             f"the detection is uncertain (expected F1 of pixels {found.certainty:.2f}, "
@@ -203,7 +209,9 @@ def warnings_for(
     return messages
 
 
-def _doubtful_parts(probability: np.ndarray, boundary: np.ndarray, threshold: float) -> list[str]:
+def _doubtful_parts(
+    probability: np.ndarray, boundary: np.ndarray, threshold: float, binning: int
+) -> list[str]:
     """Say where the density cannot be trusted, if that concerns much of the length."""
     centre = skeletonize(probability > threshold)
     in_array, look_alike = find_doubtful(probability, boundary, threshold)
@@ -212,7 +220,7 @@ def _doubtful_parts(probability: np.ndarray, boundary: np.ndarray, threshold: fl
         return []
     clusters, _ = ndi.label(ndi.maximum_filter(doubtful, CLUSTER_GAP_PX))
     largest = np.bincount(clusters[doubtful]).argmax()
-    y, x = np.nonzero(doubtful & (clusters == largest))
+    y, x = binning * np.array(np.nonzero(doubtful & (clusters == largest)))
     causes = (
         (in_array[centre].mean(), "is in fine arrays, whose faint lines are missed"),
         (look_alike[centre].mean(), "may be slip traces or fringes"),
@@ -249,7 +257,7 @@ def _contrast(image, centre, away, width: float, noise: float) -> float:
     usable = centre & (weight > 0.02)
     if not usable.any():
         return 0.0
-    square = ((ndi.gaussian_filter(image, blur) - level)[usable] ** 2).mean()
+    square = ((gaussian(image, blur) - level)[usable] ** 2).mean()
     # what noise is left after a Gaussian blur adds to the square
     return float(np.sqrt(max(square - noise**2 / (4 * np.pi * blur**2), 0.0)))
 

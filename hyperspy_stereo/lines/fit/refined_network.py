@@ -12,7 +12,8 @@ from scipy.ndimage import binary_dilation
 
 from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.views import as_incidence, project
-from hyperspy_stereo.lines.binning import binned_positions, binning_factor, full_positions
+from hyperspy_stereo.lines.binning import binned_positions, full_positions
+from hyperspy_stereo.lines.detection.scale import binning_factor
 from hyperspy_stereo.lines.fit.azimuth import find_azimuth
 from hyperspy_stereo.lines.fit.refine import refine_lines
 from hyperspy_stereo.lines.fit.strips import flat_views

@@ -35,10 +35,10 @@ from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
 from hyperspy_stereo.series.micrographs.record import describe_images
 from hyperspy_stereo.series.reading.images import read_images
-from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
 from hyperspy_stereo.series.request import OperatorNotes, Options
 from hyperspy_stereo.signals.results.network import DislocationNetwork
+from hyperspy_stereo.signals.steps.settings.modes import checked_modes
 
 # Up to these sizes the contrast fit takes a few minutes, and runs by default.
 MAX_REFINED_AREA_NM2 = 560.0**2

@@ -28,9 +28,10 @@ from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs import by_contrast
 from hyperspy_stereo.series.reading import conditions
-from hyperspy_stereo.series.reading.region import MIN_REGION_PX, roi_contains
+from hyperspy_stereo.series.reading.region import MIN_REGION_PX
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
+from hyperspy_stereo.signals.steps.roi import Grid, describe_roi, roi_contains
 
 # Entries of the record that the fit ends.
 OF_GEOMETRY = (
@@ -117,7 +118,7 @@ def _record_of_region(
     if record["min_probability"] == MIN_PROBABILITY:  # the fit has a default of its own
         del record["min_probability"]
     if roi is not None:
-        record["roi"] = repr(roi)
+        record["roi"] = describe_roi(roi)
     if convergence_angle is not None:
         angle = conditions.common_convergence_angle([], [], convergence_angle)
         record["convergence_angle"] = [angle] * len(record["names"])
@@ -150,7 +151,7 @@ def _cut_out(
     rows, columns = np.indices(posed.region.shape)
     x = units_per_nm * (first.corner[0] + first.step * columns)
     y = units_per_nm * (first.corner[1] + first.step * rows)
-    region = posed.region if roi is None else posed.region & roi_contains(roi, x, y)
+    region = posed.region & _contains(network, roi, x, y)
 
     images = [
         each.as_recorded(name) for each, name in zip(posed.images, record["names"], strict=True)
@@ -160,10 +161,10 @@ def _cut_out(
     area = Area.of_images(images, orientations, region, optics)
     if area.region.sum() < MIN_REGION_PX:
         raise ValueError(
-            f"roi={roi!r} contains {area.region.sum()} binned pixels of the field of view, and "
-            f"{MIN_REGION_PX} are needed. Give it in the frame of the points: x runs from "
-            f"{x.min():.4g} to {x.max():.4g} {network.units}, and y from {y.min():.4g} to "
-            f"{y.max():.4g}."
+            f"The roi, {describe_roi(roi)}, contains {area.region.sum()} binned pixels of the "
+            f"field of view, and {MIN_REGION_PX} are needed. Give it in the frame of the points: x "
+            f"runs from {x.min():.4g} to {x.max():.4g} {network.units}, and y from {y.min():.4g} "
+            f"to {y.max():.4g}."
         )
     area = replace(area, corners=area.corners + np.array([each.corner for each in posed.images]))
     indexed = np.flatnonzero(orientations.has_g)
@@ -186,5 +187,13 @@ def _measure_depth(fit: fitting.ImageFit, field: DislocationNetwork, posed: Pose
 
 def _keep_lines_in(network: DislocationNetwork, roi: Any) -> DislocationNetwork:
     x, y, _ = network.points.T
-    is_inside = np.ones(len(x), bool) if roi is None else roi_contains(roi, x, y)
-    return network.keep(is_inside)
+    return network.keep(_contains(network, roi, x, y))
+
+
+def _contains(network: DislocationNetwork, roi: Any, x: np.ndarray, y: np.ndarray) -> np.ndarray:
+    """Return which positions of a network's frame are in a roi, or in a mask of its first image."""
+    if roi is None:
+        return np.ones(x.shape, bool)
+    assert network.image_shape is not None
+    grid = Grid(network.image_shape, np.zeros(2), np.full(2, network.pixel_size))
+    return roi_contains(roi, x, y, grid)

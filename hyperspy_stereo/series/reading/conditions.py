@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from hyperspy_stereo.lines.series.names import prefix_refusals
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading.tags import MAX_ANGLE_MRAD, read_convergence_angle
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps.settings.tags import MAX_ANGLE_MRAD, read_convergence_angle
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

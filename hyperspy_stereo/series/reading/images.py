@@ -6,7 +6,7 @@ import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
@@ -16,17 +16,16 @@ from hyperspy_stereo.engines.multiview.notes.notes import Notes, list_missing, o
 from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.image.fingerprint import image_fingerprint
-from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.image.tiles import unbinned
-from hyperspy_stereo.lines.detection.drawings import find_drawings
+from hyperspy_stereo.lines.detection.area import find_excluded_area
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.series.reading import conditions, modes
+from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.holder_angles import HolderAngles, complete_holder_angles
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
+from hyperspy_stereo.series.reading.modes import choose_modes
 from hyperspy_stereo.series.reading.optics import describe_optics
 from hyperspy_stereo.series.reading.pixels import (
     MAX_IMAGES,
@@ -45,9 +44,11 @@ from hyperspy_stereo.series.reading.region import (
     warn_of_unusual_sizes,
 )
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
-from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps.roi import describe_roi
+from hyperspy_stereo.signals.steps.settings.modes import checked_modes
+from hyperspy_stereo.signals.steps.settings.tags import read_scan_rotation
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -77,7 +78,65 @@ def read_images(
     Typed values win over those of the files. No signal is changed, and no pixel is read before all
     metadata and notes have been accepted.
     """
-    signals, g, patterns = list(signals), given.g, given.patterns
+    signals = list(signals)
+    names = _check_signals(signals)
+    acquisition = _complete_notes(signals, names, crystal, given, roi)
+    notes, probe = acquisition.notes, acquisition.convergence_angle
+    typed_modes = checked_modes(given.mode, len(signals))
+    polarity = AUTOMATIC if given.polarity is None else check_polarity(given.polarity)
+
+    images = _read_all(signals, names, acquisition.detector_radius, device)
+    marks = read_marks(given.points, images)
+    marked_points = [[index, *row] for index in marks for row in np.hstack(marks[index]).tolist()]
+    chosen = choose_modes(signals, images, typed_modes, probe is not None, polarity, device)
+    for index, image in enumerate(images):
+        positive = image.inverted() if chosen.is_negative[index] else image
+        images[index] = replace(positive, mode=chosen.modes[index])
+
+    rotations, rotation_hints = find_image_rotations(signals, images, notes.stereo_angles)
+    for index, image in enumerate(images):
+        images[index] = rotate_back(image, rotations[index])
+        if index in marks:
+            marks[index] = rotate_marks(marks[index], image, images[index], rotations[index])
+    notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
+    indexing = None
+    if acquisition.patterns is not None:
+        known = notes.holder_angles, chosen.modes, notes.g, acquisition.beam_energy
+        indexing = index_for_images(acquisition.patterns, crystal, names, *known).indexing
+
+    record = {
+        "mode": chosen.modes,
+        "mode_source": chosen.sources,
+        "is_negative": chosen.is_negative,
+        "marked_points": marked_points or None,
+        **acquisition.record,
+        "scan_rotation": read_scan_rotation(signals[0]),
+        "optics": describe_optics(signals[0], acquisition.patterns, typed_modes),
+        "image_rotation": rotations.tolist(),
+        "binning": [image.binning for image in images],
+        "masked_fraction": [round(1 - float(image.is_valid.mean()), 4) for image in images],
+        "is_summed_scan": [not is_image(signal) for signal in signals],
+        "roi": None if roi is None else describe_roi(roi),
+    }
+    return ImageSet(
+        images=images,
+        notes=notes,
+        beam_energy=acquisition.beam_energy,
+        convergence_angle=probe,
+        collection_angle=acquisition.collection_angle,
+        region=region_of(roi, signals[0], images[0]),
+        record=record,
+        patterns=indexing,
+        pattern_rotation=acquisition.pattern_rotation,
+        hints=[*acquisition.hints, *rotation_hints],
+        is_planar=acquisition.is_planar,
+        is_calibrated=acquisition.record["pixel_size_nm"] is not None,
+        marks=marks,
+    )
+
+
+def _check_signals(signals: Sequence[Signal2D]) -> list[str]:
+    """Refuse what is no series of images or scans, and return their names."""
     if len(signals) < 2:
         raise ValueError(
             f"A series has two or more images, and this one has {len(signals)}. Six are best: "
@@ -92,17 +151,44 @@ def read_images(
     names = name_images(signals)
     for signal, name in zip(signals, names, strict=True):
         check_kind(signal, name)
+    return names
+
+
+class Acquisition(NamedTuple):
+    """What the user and the files state of a series; the fields are those of an `ImageSet`."""
+
+    notes: Notes
+    beam_energy: float
+    convergence_angle: float | None
+    collection_angle: float | None
+    patterns: Any
+    pattern_rotation: float | None
+    is_planar: bool
+    record: dict[str, Any]
+    hints: list[str]
+
+    @property
+    def detector_radius(self) -> float:
+        """The radius of the detector over that of the bright-field disc."""
+        probe, detector = self.convergence_angle, self.collection_angle
+        return detector / probe if detector and probe else 1.0
+
+
+def _complete_notes(
+    signals: Sequence[Signal2D], names: list[str], crystal: Crystal, given: OperatorNotes, roi: Any
+) -> Acquisition:
+    """Check the typed notes, and complete them from the metadata; no pixel is read."""
+    g, patterns, pattern_rotation = given.g, given.patterns, given.pattern_rotation
     holder = complete_holder_angles(signals, names, given.holder_angles)
     is_planar = _is_planar(names, crystal, holder, g)
-    pattern_rotation = given.pattern_rotation
     if is_planar and patterns is not None:
-        warnings.warn(UNUSED_PATTERNS, CalibrationWarning, stacklevel=3)
+        warnings.warn(UNUSED_PATTERNS, CalibrationWarning, stacklevel=4)
         patterns = pattern_rotation = None
     has_patterns = patterns is not None
     if not is_planar:
         refuse_missing(signals, holder, g, given.g_azimuth, has_patterns)
         if holder.is_doubtful:
-            warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
+            warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=4)
     if has_patterns or g is not None:
         warn_of_unusual_cell(crystal)
     pattern_rotation = _checked_pattern_rotation(pattern_rotation, has_patterns)
@@ -110,8 +196,6 @@ def read_images(
     is_calibrated = any(map(has_pixel_size, signals))
     pixel_sizes = _read_pixel_sizes(signals, names, roi, is_calibrated)
     size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes) if is_calibrated else []
-    typed_modes = modes.checked_modes(given.mode, len(signals))
-    polarity = AUTOMATIC if given.polarity is None else check_polarity(given.polarity)
     has_energy = any(map(conditions.has_energy, signals))
     energy = conditions.common_energy(signals, names) if has_energy else np.nan
     convergence = conditions.common_convergence_angle(signals, names, given.convergence_angle)
@@ -124,76 +208,22 @@ def read_images(
     if has_patterns:
         _warn_of_unused_arrows(names, given.g_azimuth)
 
-    # Files are read one after the other, and scans have threads of their own.
-    detector_radius = collection / convergence if collection and convergence else 1.0
-    images: list[RecordedImage] = []
-    for first in range(0, len(signals), BATCH_IMAGES):
-        batch = range(first, min(first + BATCH_IMAGES, len(signals)))
-        images += _read_batch(signals, names, batch, detector_radius, device)
-    _refuse_copies(images)
-    marks = read_marks(given.points, images)
-    marked_points = [[index, *row] for index in marks for row in np.hstack(marks[index]).tolist()]
-    chosen, mode_sources, is_negative = modes.choose_modes(
-        signals, images, typed_modes, convergence is not None, polarity, device
-    )
-    images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
-    for index in np.flatnonzero(is_negative).tolist():
-        images[index] = images[index].inverted()
-    images = in_threads(_mask_holes, images)
-
-    rotations, rotation_hints = find_image_rotations(signals, images, notes.stereo_angles)
-    for index, image in enumerate(images):
-        images[index] = rotate_back(image, rotations[index])
-        if index in marks:
-            marks[index] = rotate_marks(marks[index], image, images[index], rotations[index])
-    notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
-    indexing = None
-    if has_patterns:
-        known = notes.holder_angles, chosen, notes.g, energy
-        indexing = index_for_images(patterns, crystal, names, *known).indexing
-
-    record = {
-        "mode": chosen,
-        "mode_source": mode_sources,
-        "is_negative": is_negative,
-        "marked_points": marked_points or None,
+    record: dict[str, Any] = {
         "beam_energy": energy if has_energy else None,
         "convergence_angle": convergence,
-        "convergence_angle_source": "file" if given.convergence_angle is None else "given",
         "collection_angle": collection,
-        "collection_angle_source": "assumed" if given.collection_angle is None else "given",
-        "holder_angles": notes.holder_angles.tolist(),
-        "holder_angles_source": holder.sources,
-        "scan_rotation": read_scan_rotation(signals[0]),
-        "optics": describe_optics(signals[0], patterns, typed_modes),
-        "image_rotation": rotations.tolist(),
         "pixel_size_nm": pixel_sizes if is_calibrated else None,
-        "binning": [image.binning for image in images],
-        "masked_fraction": [round(1 - float(image.is_valid.mean()), 4) for image in images],
-        "is_summed_scan": [not is_image(signal) for signal in signals],
-        "roi": None if roi is None else repr(roi),
     }
-    for angle in ("convergence_angle", "collection_angle"):
-        if record[angle] is None:
-            del record[f"{angle}_source"]
-    if None in holder.angles:
-        del record["holder_angles"], record["holder_angles_source"]
-    region = region_of(roi, signals[0], images[0])
-    hints = [*holder.hints, *size_hints, *rotation_hints]
-    return ImageSet(
-        images,
-        notes,
-        energy,
-        convergence,
-        collection,
-        region,
-        record,
-        indexing,
-        pattern_rotation,
-        hints,
-        is_planar,
-        is_calibrated,
-        marks,
+    if convergence is not None:
+        record["convergence_angle_source"] = "file" if given.convergence_angle is None else "given"
+    if collection is not None:
+        record["collection_angle_source"] = "assumed" if given.collection_angle is None else "given"
+    if None not in holder.angles:
+        record["holder_angles"] = notes.holder_angles.tolist()
+        record["holder_angles_source"] = holder.sources
+    hints = [*holder.hints, *size_hints]
+    return Acquisition(
+        notes, energy, convergence, collection, patterns, pattern_rotation, is_planar, record, hints
     )
 
 
@@ -289,6 +319,18 @@ def _with_contrast(image: np.ndarray) -> np.ndarray:
     return image
 
 
+def _read_all(
+    signals: list[Signal2D], names: list[str], detector_radius: float, device: str | None
+) -> list[RecordedImage]:
+    # Files are read one after the other, and scans have threads of their own.
+    images: list[RecordedImage] = []
+    for first in range(0, len(signals), BATCH_IMAGES):
+        batch = range(first, min(first + BATCH_IMAGES, len(signals)))
+        images += _read_batch(signals, names, batch, detector_radius, device)
+    _refuse_copies(images)
+    return images
+
+
 def _read_batch(
     signals: list[Signal2D],
     names: list[str],
@@ -296,7 +338,7 @@ def _read_batch(
     detector_radius: float,
     device: str | None,
 ) -> list[RecordedImage]:
-    """Return some of the images of a series, binned and with their drawings masked."""
+    """Return some of the images of a series, binned and with their excluded areas masked."""
     partners = {index: _find_partner(signals, index) for index in batch}
     originals: dict[int | None, np.ndarray] = {}
     for index in [*batch, *partners.values()]:
@@ -331,20 +373,6 @@ def _refuse_copies(images: list[RecordedImage]) -> None:
             )
 
 
-def _mask_holes(image: RecordedImage) -> RecordedImage:
-    """Mask the vacuum of a bright-field image; in dark field, the foil may be just as black."""
-    if not has_dark_lines(image.mode):
-        return image
-    shape = image.intensity.shape
-    binning = max(preparing.binning_for(shape, image.step), min(shape) // HOLE_SEARCH_SIDE_PX)
-    is_hole = preparing.find_holes(preparing.binned(image.intensity, binning))
-    if not is_hole.any():
-        return image
-    is_hole = unbinned(is_hole, binning, shape)
-    intensity, is_valid = preparing.bin_and_mask(image.intensity, is_hole | ~image.is_valid, 1)
-    return replace(image, intensity=intensity, is_valid=is_valid)
-
-
 def _recorded(
     signal: Signal2D,
     name: str,
@@ -352,12 +380,10 @@ def _recorded(
     partner: np.ndarray | None,
     device: str | None,
 ) -> RecordedImage:
-    is_drawn = np.zeros(original.shape, bool)
-    if is_image(signal):
-        is_drawn = find_drawings(original, partner, device)
+    excluded = find_excluded_area(original, partner, drawings=is_image(signal), device=device)
     pixel_size = pixel_size_of(signal) if has_pixel_size(signal) else 1.0
     binning = preparing.fine_binning_for(original.shape, pixel_size)
-    intensity, is_valid = preparing.bin_and_mask(original, is_drawn, binning)
+    intensity, is_valid = preparing.bin_and_mask(original, excluded > 0, binning)
     if is_valid.mean() < MIN_SPECIMEN_FRACTION:
         raise ValueError(
             f"Only {is_valid.mean():.0%} of it show the specimen, beside drawings and blank areas. "

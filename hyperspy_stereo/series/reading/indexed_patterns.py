@@ -34,11 +34,11 @@ from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_pat
 from hyperspy_stereo.plotting.style import CellFigure
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
-from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.steps.settings.modes import checked_modes
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 
 if TYPE_CHECKING:

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import re
 import warnings
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-import numpy as np
+from typing import TYPE_CHECKING, NamedTuple
 
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
-from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
+from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
     BRIGHT,
@@ -19,24 +16,16 @@ from hyperspy_stereo.lines.detection.polarity import (
     combine_polarities,
     find_polarity,
 )
-from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.series.reading.tags import read_illumination
+from hyperspy_stereo.signals.steps.settings.modes import (
+    CHOICES,
+    expect_dark_lines,
+    read_possible_modes,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
-
-# Words in the title of an image or the name of its detector or file, and the modes that they allow.
-WORDS = {
-    r"bf(s?tem)?|bright[ _-]?field": ("BF-STEM", "BF-TEM"),
-    r"(ha|ma|la)?adf": ("ADF-STEM",),
-    r"wb(df)?|weak[ _-]?beam": ("WB-TEM", "ADF-STEM"),
-    r"df(s?tem)?|dark[ _-]?field": ("DF-TEM", "WB-TEM", "ADF-STEM"),
-    r"([bd]f)?stem": ("BF-STEM", "ADF-STEM"),
-    r"[bd]f[ _-]?tem": ("BF-TEM", "DF-TEM", "WB-TEM"),
-}
-CHOICES = ", ".join(f'"{mode}"' for mode in MODES)
 
 
 class ChosenModes(NamedTuple):
@@ -48,51 +37,6 @@ class ChosenModes(NamedTuple):
     modes: list[str]
     sources: list[str]
     is_negative: list[bool]
-
-
-def checked_modes(mode: Any, count: int) -> list[str | None]:
-    """Return the argument ``mode`` with an entry for each image; None where it is not given."""
-    is_list = np.iterable(mode) and not isinstance(mode, str)
-    entries = list(mode) if is_list else [mode] * count
-    modes = [None if entry is None else str(entry).strip().upper() for entry in entries]
-    if len(modes) != count or not set(modes) <= {None, *MODES}:
-        raise ValueError(
-            f"mode={mode!r} was given for {count} images. Give one of {CHOICES}, or a list with "
-            "one of them for each image."
-        )
-    return modes
-
-
-def read_possible_modes(signal: Signal2D) -> list[str]:
-    """Return the modes that the metadata of an image allow, the likeliest first."""
-    if signal.axes_manager.navigation_dimension > 1:
-        return ["BF-STEM"]
-    modes = ["BF-STEM", "BF-TEM", "ADF-STEM", "WB-TEM", "DF-TEM"]
-    if (illumination := read_illumination(signal)) in ("TEM", "STEM"):
-        modes = [mode for mode in modes if is_scanned(mode) == (illumination == "STEM")]
-    tags = signal.original_metadata
-    labels = [signal.metadata.get_item("General.title"), tags.get_item("BinaryResult.Detector")]
-    # Velox says "BrightField" whenever the beam is untilted, wherever the aperture is.
-    if tags.get_item("Optics.TemOperatingSubMode") == "DarkField":
-        labels.append("dark field")
-    # The name of the file counts last, and not if it lists detectors of both polarities.
-    for name in sources_of(signal)[:1]:
-        polarities = {frozenset(map(has_dark_lines, each)) for each in _find_words(name)}
-        if not polarities >= {frozenset([True]), frozenset([False])}:
-            labels.append(name)
-    for label in labels:
-        for allowed in _find_words(str(label)):
-            modes = [mode for mode in allowed if mode in modes] or modes
-    return modes
-
-
-def _find_words(label: str) -> list[tuple[str, ...]]:
-    """Return the modes that are allowed by each of the `WORDS` in a label."""
-    return [
-        allowed
-        for word, allowed in WORDS.items()
-        if re.search(f"(?<![a-z])({word})(?![a-z])", label, re.IGNORECASE)
-    ]
 
 
 def choose_modes(
@@ -108,14 +52,17 @@ def choose_modes(
         [mode] if mode else read_possible_modes(signal)
         for mode, signal in zip(typed, signals, strict=True)
     ]
-    expected = [_expect_dark_lines(modes) for modes in candidates]
+    expected = [expect_dark_lines(modes) for modes in candidates]
     is_stated = polarity != AUTOMATIC
     if is_stated:
         measured = [Polarity(polarity == DARK, 1.0 if polarity == DARK else -1.0)] * len(images)
     else:
-        measured = in_threads(
-            lambda image: find_polarity(image.intensity, image.is_valid, device), images
-        )
+
+        def measure(index: int) -> Polarity:
+            image = images[index]
+            return find_polarity(image.intensity, image.is_valid, device, expected[index])
+
+        measured = in_threads(measure, range(len(images)))
 
     chosen = ChosenModes([], [], [])
     doubts: dict[str, list[str]] = {}
@@ -154,12 +101,6 @@ def choose_modes(
             stacklevel=4,
         )
     return chosen
-
-
-def _expect_dark_lines(modes: Sequence[str]) -> bool | None:
-    """Return whether all possible modes of an image have dark lines; None if they differ."""
-    polarities = set(map(has_dark_lines, modes))
-    return polarities.pop() if len(polarities) == 1 else None
 
 
 def _choose_polarity(

@@ -11,12 +11,12 @@ from hyperspy.signals import Signal2D
 
 from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
 from hyperspy_stereo.image.modes import MODES, is_scanned
-from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook.opening import open_pattern
-from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.series.reading.patterns import read_pixel_size
 from hyperspy_stereo.series.reading.pixels import has_pixel_size, image_axes, pixel_size_of
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.signals.steps.settings import tags
+from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 TEM = "Acquisition_instrument.TEM"

@@ -7,14 +7,13 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from hyperspy import roi as rois
-from skimage.measure import points_in_poly
 
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
-from hyperspy_stereo.engines.multiview.views.detecting import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
+from hyperspy_stereo.lines.detection.scale import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.pixels import image_axes
+from hyperspy_stereo.signals.steps.roi import Grid, describe_roi, roi_contains
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -68,7 +67,8 @@ def _warn_of_coarse_detection(signal: Signal2D, pixel_size: float, roi: Any) -> 
     sides = np.array([axis.size for axis in axes], float)
     if roi is not None:
         samples = [np.linspace(axis.low_value, axis.high_value, N_EXTENT_SAMPLES) for axis in axes]
-        is_inside = roi_contains(roi, *np.meshgrid(*samples))
+        x, y = np.meshgrid(*samples)
+        is_inside = roi_contains(roi, x, y, Grid.of_axes(axes))
         sides *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
     binning = sides.max() / MAX_VIEW_SIDE_PX
     if binning > 1 and binning * pixel_size > MAX_HARMLESS_BINNED_NM:
@@ -129,35 +129,14 @@ def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:
     rows, columns = (np.indices((height, width)) + 0.5) * image.binning - 0.5
     x = x_axis.offset + x_axis.scale * columns
     y = y_axis.offset + y_axis.scale * rows
-    region = roi_contains(roi, x, y)
+    region = roi_contains(roi, x, y, Grid.of_axes([x_axis, y_axis]))
     count = np.count_nonzero(region & image.is_valid)
     count //= binning_for(region.shape, image.step) ** 2
     if count < MIN_REGION_PX:
         raise ValueError(
-            f"roi={roi!r} contains {count} binned pixels of the specimen in {image.name}, and "
-            f"{MIN_REGION_PX} are needed. Give it in the units of that image: x runs from "
-            f"{x.min():.4g} to {x.max():.4g} {x_axis.units}, and y from {y.min():.4g} to "
+            f"The roi, {describe_roi(roi)}, contains {count} binned pixels of the specimen in "
+            f"{image.name}, and {MIN_REGION_PX} are needed. Give it in the units of that image: x "
+            f"runs from {x.min():.4g} to {x.max():.4g} {x_axis.units}, and y from {y.min():.4g} to "
             f"{y.max():.4g}."
         )
     return region
-
-
-def roi_contains(roi: Any, x: np.ndarray, y: np.ndarray) -> np.ndarray:
-    """Return which positions are in a region of interest, in its own units."""
-    if not isinstance(roi, rois.RectangularROI | rois.CircleROI | rois.PolygonROI):
-        raise TypeError(
-            f"roi is a {type(roi).__name__}: give a RectangularROI, a CircleROI or a PolygonROI of "
-            "hs.roi, in the units of the first image."
-        )
-    if not roi.is_valid():
-        raise ValueError(
-            f"roi={roi!r} has no extent yet. Give its coordinates, or draw it on the first image "
-            "with roi.add_widget(image)."
-        )
-    if isinstance(roi, rois.RectangularROI):
-        return (roi.left <= x) & (x < roi.right) & (roi.top <= y) & (y < roi.bottom)
-    if isinstance(roi, rois.CircleROI):
-        distance = np.hypot(x - roi.cx, y - roi.cy)
-        return (roi.r_inner <= distance) & (distance <= roi.r)
-    points = np.column_stack([x.ravel(), y.ravel()])
-    return points_in_poly(points, np.array(roi.vertices, float)).reshape(x.shape)

@@ -22,7 +22,7 @@ from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
-from hyperspy_stereo.series.reading.tags import NOTED_IMAGE_ROTATION, read_scan_rotation
+from hyperspy_stereo.signals.steps.settings.tags import NOTED_IMAGE_ROTATION, read_scan_rotation
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 if TYPE_CHECKING:

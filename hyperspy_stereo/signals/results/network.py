@@ -527,7 +527,7 @@ class DislocationNetwork(LineSet):
 
         Parameters
         ----------
-        roi : hyperspy.roi.RectangularROI, optional
+        roi : RectangularROI, CircleROI, PolygonROI or mask of the first image, optional
             Region of the first image, in x and y of :attr:`points`; by default the whole field of
             view.
         convergence_angle, collection_angle : float, optional

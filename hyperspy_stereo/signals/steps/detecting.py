@@ -2,37 +2,45 @@
 
 from __future__ import annotations
 
-import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from dataclasses import fields, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 from hyperspy.signals import Signal2D
 
-from hyperspy_stereo.image.burnt_in import data_strips, partners, picture_rows
+from hyperspy_stereo.image.burnt_in import partners, picture_rows
 from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
-from hyperspy_stereo.lines.detection.polarity import DARK, Polarity, check_polarity
-from hyperspy_stereo.lines.detection.view_maps import (
-    ViewMaps,
-    detect_view,
-    measure_removed_fraction,
+from hyperspy_stereo.lines.detection.causes import Cause, to_removed
+from hyperspy_stereo.lines.detection.detector import detector_info
+from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
+from hyperspy_stereo.lines.detection.finding import (
+    Decisions,
+    ImageLines,
+    Known,
+    UNetSettings,
+    find_lines,
+    find_ridge_lines,
 )
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-)
+from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
+from hyperspy_stereo.neural.weights import ADAPTED
 from hyperspy_stereo.runtime import cluster
 from hyperspy_stereo.runtime.threads import shared_threads
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.steps.decisions import read_decisions, stack_decisions, write_decisions
+from hyperspy_stereo.signals.steps.line_warnings import rows_without_strips, warn_of_lines
+from hyperspy_stereo.signals.steps.roi import describe_roi, mask_of_roi
+from hyperspy_stereo.signals.steps.settings.modes import (
+    checked_modes,
+    expect_dark_lines,
+    read_possible_modes,
+)
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
-
-if TYPE_CHECKING:
-    from dask.array import Array
-
 
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {
@@ -40,13 +48,16 @@ OPTIONS = {
         "augment",
         "bundles",
         "device",
+        "holes",
+        "mode",
         "polarity",
+        "roi",
         "scales",
         "second_look",
         "straight_boundaries",
         "weights",
     ),
-    "ridge": ("polarity", "sensitivity", "sigmas"),
+    "ridge": ("holes", "polarity", "roi", "sensitivity", "sigmas"),
 }
 SHORT = 2.0  # s, below which no progress is shown
 # Views: half of the time goes into work that takes one thread only.
@@ -54,74 +65,153 @@ AT_ONCE = 2
 #: Share of their noise that cleaned views keep for the detector: it hides the mottle that is left,
 #: in which faint lines could be seen.
 KEPT_NOISE = 0.1
-MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns
-ATTACHED = ("images", "boundary", "removed")  # the maps that travel with a map of lines
+# The maps that travel with a map of lines.
+ATTACHED = ("images", "boundary", "removed", "causes")
+
+# Takes a view, and another with the same lettering.
+Detect = Callable[[np.ndarray, np.ndarray], ImageLines]
 
 
 def detected(
     pair: ViewStack, method: str, settings: dict, show_progressbar: bool | None = None
 ) -> ViewStack:
     """Run a detector on each view and return a DislocationMap."""
-    import dask
-
     _checks.method_options(method, settings, OPTIONS, "detect_dislocations")
-    views, inside = pair._views_array(), pair._inside_scan()
+    views = pair._views_array()
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
     _checks.image_array(views[0], "a view")
-    record = settings
-    if method == "unet":
-        settings, record = _prepare_network(settings, bears_text(pair))
-
-    def detect(image: np.ndarray, other: np.ndarray | None = None) -> ViewMaps:
-        _checks.finite_image(image, "a view")
-        _checks.warn_if_constant(image)
-        return detect_view(image, other, inside, method, settings)
+    detect, record = _plan_detection(pair, method, settings)
 
     groups = dense_groups(pair)
-    looked_at = views if groups is None else groups.means(views)
-    compared = [looked_at]
-    if bears_text(pair):
-        compared.append(looked_at[partners(len(looked_at))])
-    maps: np.ndarray | Array
-    if pair._lazy:
-        maps = _in_blocks(detect, *compared)
-    else:
-        tasks = [dask.delayed(detect)(*images) for images in zip(*compared, strict=True)]
-        workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
-        with progress(show_progressbar, SHORT), shared_threads(workers):
-            results = dask.compute(*tasks, scheduler="threads", num_workers=workers)
-        maps = np.stack([_stack_maps(result) for result in results], axis=1)
-        rows = slice(None) if len(compared) == 1 else rows_without_strips(looked_at)
-        if method == "unet":  # what the limits are read from are calibrated probabilities
-            boundaries = maps[1][:, rows] if _looked_twice(record) else None
-            _warn(looked_at[:, rows], maps[0][:, rows], boundaries, record["threshold"], groups)
-            record |= _likeness_record(looked_at[:, rows], inside, settings)
-            record |= _report_polarities([result.polarity for result in results])
-            _warn_of_removed_lines(maps[0] > record["threshold"], maps[2])
     if groups is not None:
-        maps = maps[:, groups.nearest]
-        record = {**record, "seen_from": groups.means(pair.incidence)[groups.nearest]}
-    return as_map(pair, maps[0], maps[1], {"method": method, **record}, maps[2].astype(np.uint8))
+        views = groups.means(views)
+        record["seen_from"] = groups.means(pair.incidence)[groups.nearest]
+    if pair._lazy:
+        arrays = _detect_lazily(detect, views, compares=bears_text(pair))
+    else:
+        results = _detect_now(detect, views, show_progressbar)
+        _warn(views, results, record, groups)
+        if method == "unet":
+            record |= _summarise(results, _polarity_of(pair, settings), settings.get("weights"))
+        arrays = [np.stack(each) for each in zip(*map(_to_arrays, results), strict=True)]
+    line, boundary, causes, decisions = (
+        each if groups is None else each[groups.nearest] for each in arrays
+    )
+    maps = as_map(pair, line, boundary, record, causes)
+    write_decisions(maps, decisions)
+    return maps
 
 
-def _stack_maps(result: ViewMaps) -> np.ndarray:
-    return np.stack([result.line, result.boundary, result.removed])
+def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detect, dict[str, Any]]:
+    """Check the options; return the function that detects a view, and what to record of it."""
+    record = {"method": method, **settings}
+    if record.pop("roi", None) is not None:
+        record["roi"] = describe_roi(settings["roi"])
+    known = Known(region=mask_of_roi(settings.get("roi"), pair), holes=settings.get("holes", True))
+    if not bears_text(pair):
+        inside = pair._inside_scan()
+        is_valid = np.ones(pair.data.shape[-2:], bool) if inside is None else inside
+        known = replace(known, is_valid=is_valid)
+
+    find: Callable[..., ImageLines]
+    options: Any
+    if method == "unet":
+        path, of_weights = _describe_weights(settings.get("weights"))
+        record |= of_weights
+        known = replace(
+            known,
+            scales=settings.get("scales", AUTOMATIC),
+            polarity=_polarity_of(pair, settings),
+            expects_dark_lines=_expect_dark_lines(pair, settings.get("mode")),
+        )
+        if known.polarity == AUTOMATIC and known.expects_dark_lines is not None:
+            record["polarity_of_mode"] = DARK if known.expects_dark_lines else BRIGHT
+        names = {field.name for field in fields(UNetSettings)} & settings.keys()
+        options = replace(UNetSettings(**{name: settings[name] for name in names}), weights=path)
+        find = find_lines
+    else:
+        options = {name: settings[name] for name in settings.keys() - {"holes", "roi"}}
+        find = find_ridge_lines
+
+    def detect(image: np.ndarray, other: np.ndarray) -> ImageLines:
+        _checks.warn_if_constant(image)
+        return find(image, replace(known, other=other), options)
+
+    return detect, record
 
 
-def _in_blocks(detect: Callable[..., ViewMaps], *views: np.ndarray | Array) -> Array:
-    """Return the three maps (3, V, H, W) of dask arrays (V, H, W), with one task for each view."""
+def _polarity_of(views: ViewStack, settings: dict) -> str:
+    # In the views of a scan, one line is dark in places and bright in others: none is inverted.
+    default = AUTOMATIC if bears_text(views) or _looked_twice(settings) else DARK
+    return check_polarity(settings.get("polarity", default))
+
+
+def _expect_dark_lines(views: ViewStack, typed_mode: Any) -> bool | None:
+    """Return whether the typed mode, or else the file's, has dark lines; None if it is unknown."""
+    (mode,) = checked_modes(typed_mode, 1)
+    return expect_dark_lines([mode] if mode else read_possible_modes(views))
+
+
+def _describe_weights(weights: Any) -> tuple[Path, dict[str, Any]]:
+    """Return the file of some weights, and what to record of them."""
+    # Weights that cannot be used are refused here and not in some worker later; the worker gets
+    # where they lie, and reads them once.
+    path, info = detector_info(weights)
+    identity = {key: info[key] for key in ("name", "version", "sha256")}
+    if Path(weights_name(weights)).suffix:
+        identity["file"] = str(path)
+    strict, permissive = thresholds(info)
+    return path, {"weights": identity, "threshold": strict, "candidate_threshold": permissive}
+
+
+def _summarise(results: list[ImageLines], polarity: str, weights: Any) -> dict[str, Any]:
+    """Return the entries `found_polarity` and `likeness`, where they were measured."""
+    entries: dict[str, Any] = {}
+    decisions = [result.decisions for result in results]
+    if polarity == AUTOMATIC:
+        entries["found_polarity"] = [DARK if each.has_dark_lines else BRIGHT for each in decisions]
+    if ADAPTED in detector_info(weights)[1]:
+        entries["likeness"] = [each.likeness for each in decisions]
+    return entries
+
+
+def _detect_now(
+    detect: Detect, views: np.ndarray, show_progressbar: bool | None
+) -> list[ImageLines]:
+    import dask
+
+    others = partners(len(views))
+    tasks = [dask.delayed(detect)(view, views[n]) for view, n in zip(views, others, strict=True)]
+    workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
+    with progress(show_progressbar, SHORT), shared_threads(workers):
+        return list(dask.compute(*tasks, scheduler="threads", num_workers=workers))
+
+
+def _detect_lazily(detect: Detect, views: Any, compares: bool) -> list[Any]:
+    """Return the `_to_arrays` of all views (V, H, W), with one task for each view."""
     import dask.array as da
 
-    whole = [da.asarray(each).rechunk({0: 1, 1: -1, 2: -1}) for each in views]
-    return da.map_blocks(
-        lambda *blocks: _stack_maps(detect(*(block[0] for block in blocks)))[:, None],
-        *whole,
-        new_axis=0,
-        chunks=((3,), *whole[0].chunks),
-        dtype=np.float32,
-        meta=np.empty((0, 0, 0, 0), np.float32),
+    whole = da.asarray(views).rechunk({0: 1, 1: -1, 2: -1})
+    others = whole[partners(len(whole))].rechunk(whole.chunks) if compares else whole
+
+    def detect_block(block: np.ndarray, other: np.ndarray) -> tuple[np.ndarray, ...]:
+        return tuple(each[None] for each in _to_arrays(detect(block[0], other[0])))
+
+    return list(
+        da.apply_gufunc(
+            detect_block,
+            "(y,x),(y,x)->(y,x),(y,x),(y,x),(n)",
+            whole,
+            others,
+            output_dtypes=(np.float32, np.float32, np.uint8, float),
+            output_sizes={"n": len(Decisions._fields)},
+        )
     )
+
+
+def _to_arrays(lines: ImageLines) -> tuple[np.ndarray, ...]:
+    return lines.line, lines.boundary, lines.causes, np.array(lines.decisions, float)
 
 
 def bears_text(views: ViewStack) -> bool:
@@ -130,27 +220,6 @@ def bears_text(views: ViewStack) -> bool:
         "Stereo.Detector"
     )
     return is_recorded or not views.metadata.has_item("Stereo.scan_shape")
-
-
-def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:
-    """Rows of (V, H, W) that show the specimen; warns of others."""
-    strips = np.any([data_strips(view) for view in views], axis=0)
-    rows = picture_rows(strips[:, None])
-    warn_of_strips(rows, len(strips), stacklevel + 1)
-    return rows
-
-
-def warn_of_strips(rows: slice, height: int, stacklevel: int = 4) -> None:
-    """Say that only some rows of images were looked at, if it is so."""
-    if rows.stop - rows.start < height:
-        kept = f"{rows.start or ''}:{rows.stop if rows.stop < height else ''}"
-        warnings.warn(
-            f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
-            f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
-            "count as area of the specimen either.",
-            ImageQualityWarning,
-            stacklevel=stacklevel,
-        )
 
 
 def dense_groups(views: ViewStack) -> ViewGroups | None:
@@ -165,11 +234,15 @@ def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStac
     ancestry.check_files(maps)
     names = [n for n in ATTACHED if maps.metadata.has_item(f"Stereo.Detection.{n}")]
     signals = [maps.metadata.get_item(f"Stereo.Detection.{name}") for name in names]
+    decisions = stack_decisions(maps)
+    arrays = [maps.data, *(signal.data for signal in signals)]
     with progress(show_progressbar, SHORT):
-        data, *others = cluster.computed(maps.data, *(signal.data for signal in signals))
+        data, *others = cluster.computed(*arrays, *([] if decisions is None else [decisions]))
     computed = maps._deepcopy_with_new_data(data)
     computed._lazy = False
     computed._assign_subclass()
+    if decisions is not None:
+        write_decisions(computed, others.pop())
     for name, signal, values in zip(names, signals, others, strict=True):
         axes = list(signal.axes_manager.as_dictionary().values())
         computed.metadata.set_item(f"Stereo.Detection.{name}", Signal2D(values, axes=axes))
@@ -178,31 +251,37 @@ def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStac
 
 def warn_of_views(maps: ViewStack) -> None:
     """Say of a map that was lazy what `detect_dislocations` says of views in memory."""
-    images = maps.attached("images")
-    if images is None:
+    images, boundary, causes = (maps.attached(name) for name in ("images", "boundary", "causes"))
+    if images is None or boundary is None or causes is None:
         return
-    rows = rows_without_strips(images, stacklevel=5) if bears_text(maps) else slice(None)
-    if maps.metadata.get_item("Stereo.Detection.method") != "unet":
-        return
-    images, lines = images[:, rows], maps._views_array()[:, rows]
-    groups = dense_groups(maps)
+    groups, record = dense_groups(maps), dict(maps.metadata.Stereo.Detection)
+    numbers = np.arange(len(images))
     if groups is not None:
-        images, lines = groups.means(images), lines[np.unique(groups.nearest, return_index=True)[1]]
-    detection = dict(maps.metadata.Stereo.Detection)
-    level = float(detection["threshold"])
-    boundaries = maps.attached("boundary")
-    if boundaries is None or groups is not None or not _looked_twice(detection):
-        _warn(images, lines, None, level, groups, stacklevel=5)
-    else:
-        _warn(images, lines, boundaries[:, rows], level, groups, stacklevel=5)
+        images, numbers = groups.means(images), np.unique(groups.nearest, return_index=True)[1]
+    results = [
+        ImageLines(maps._views_array()[n], boundary[n], causes[n], decisions, record["threshold"])
+        for n in numbers.tolist()
+        if (decisions := read_decisions(maps, n)) is not None
+    ]
+    if results:
+        _warn(images, results, record, groups)
 
 
-def _likeness_record(views: np.ndarray, valid: np.ndarray | None, settings: dict) -> dict:
-    """Return how far adapted weights applied to each view; nothing for other weights."""
-    from hyperspy_stereo.lines.detection.neural_detector import likeness_of
-
-    likeness = likeness_of(views, settings.get("weights"), valid, settings.get("device"))
-    return {} if likeness is None else {"likeness": likeness}
+def _warn(
+    views: np.ndarray, results: list[ImageLines], record: dict[str, Any], groups: ViewGroups | None
+) -> None:
+    """Warn of data strips, and of views whose lines should not be trusted."""
+    kept_rows = [picture_rows(result.causes == Cause.DRAWING) for result in results]
+    if any(rows.stop - rows.start < views.shape[1] for rows in kept_rows):
+        rows_without_strips(views, stacklevel=6)
+    if record["method"] != "unet":  # the limits are those of calibrated probabilities
+        return
+    numbered = dict(enumerate(results))
+    if groups is not None:  # the outer two stand for all, each under the number of its first view
+        views = views[:2]
+        numbered = {int((groups.nearest == n).argmax()): results[n] for n in range(2)}
+    of_mode = record.get("polarity_of_mode")
+    warn_of_lines(views, numbered, _looked_twice(record), of_mode and of_mode == DARK)
 
 
 def _looked_twice(settings: dict) -> bool:
@@ -210,79 +289,7 @@ def _looked_twice(settings: dict) -> bool:
     return bool(settings.get("second_look")) and isinstance(settings.get("scales", "auto"), str)
 
 
-def _warn(
-    views: np.ndarray,
-    lines: np.ndarray,
-    boundaries: np.ndarray | None,
-    threshold: float,
-    groups: ViewGroups | None,
-    stacklevel: int = 5,
-) -> None:
-    """Say which views should not be trusted, and why; each reason once."""
-    if groups is not None:
-        views, lines = views[:2], lines[:2]
-    from hyperspy_stereo.lines.detection.trust import warnings_for
-
-    reasons: dict[str, list[int]] = {}
-    for number, (view, probability) in enumerate(zip(views, lines, strict=True)):
-        boundary = None if boundaries is None else boundaries[number]
-        if groups is not None:
-            number = int((groups.nearest == number).argmax())
-        for reason in warnings_for(view, probability, threshold, boundary):
-            reasons.setdefault(reason, []).append(number)
-    for reason, numbers in reasons.items():
-        named = ", ".join(str(number) for number in numbers)
-        warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=stacklevel)
-
-
-def _report_polarities(polarities: Sequence[Polarity | None]) -> dict[str, Any]:
-    """Return the record of the polarities that were measured, and warn of doubtful ones."""
-    measured = [polarity for polarity in polarities if polarity is not None]
-    for number, polarity in enumerate(measured):
-        if polarity.is_doubtful:
-            warnings.warn(
-                f"view {number}: the lines are taken to be {polarity.name}, but nearly as many "
-                'have the opposite contrast, as fringes do. State polarity="dark" or "bright".',
-                ImageQualityWarning,
-                stacklevel=5,
-            )
-    return {"found_polarity": [polarity.name for polarity in measured]} if measured else {}
-
-
-def _warn_of_removed_lines(masks: np.ndarray, removed: np.ndarray) -> None:
-    """Warn of views in which much of the detected length was removed as look-alikes."""
-    for number, (mask, labels) in enumerate(zip(masks, removed, strict=True)):
-        fraction = measure_removed_fraction(mask, labels)
-        if fraction > MAX_REMOVED_FRACTION:
-            warnings.warn(
-                f"view {number}: {fraction:.0%} of the detected length was removed as fringes, "
-                "traces or boundaries; plot_overlay() shows it in purple. If those are "
-                "dislocations, give second_look=False and straight_boundaries=False.",
-                ImageQualityWarning,
-                stacklevel=5,
-            )
-
-
-def _prepare_network(settings: dict, is_micrograph: bool) -> tuple[dict, dict]:
-    """Return all settings of the trained network, and what to write down about it."""
-    from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
-    from hyperspy_stereo.lines.detection.neural_detector import detector_info
-
-    # Weights that cannot be used are refused here and not in some worker later; the worker gets
-    # where they lie, and reads them once.
-    path, info = detector_info(settings.get("weights"))
-    known = {key: info[key] for key in ("name", "version", "sha256")}
-    if Path(weights_name(settings.get("weights"))).suffix:
-        known["file"] = str(path)
-    strict, permissive = thresholds(info)
-    # In the views of a scan, one line is dark in places and bright in others: none is inverted.
-    default = AUTOMATIC if is_micrograph or _looked_twice(settings) else DARK
-    polarity = check_polarity(settings.get("polarity", default))
-    record = {**settings, "weights": known, "threshold": strict, "candidate_threshold": permissive}
-    return {**settings, "weights": path, "polarity": polarity}, record
-
-
-def as_map(pair: ViewStack, line, boundary, detection: dict, removed=None) -> ViewStack:
+def as_map(pair: ViewStack, line, boundary, detection: dict, causes=None) -> ViewStack:
     """A DislocationMap with the calibration and state of `pair` and its images attached."""
     from hyperspy_stereo.signals.dislocation_map import DislocationMap, LazyDislocationMap
 
@@ -303,7 +310,8 @@ def as_map(pair: ViewStack, line, boundary, detection: dict, removed=None) -> Vi
     if result.metadata.has_item(RECORDED):
         del result.metadata.Stereo.Denoising.images
     result.metadata.set_item("Stereo.Detection.images", plain(images, axes))
-    for name, values in (("boundary", boundary), ("removed", removed)):
+    removed = None if causes is None else to_removed(causes)
+    for name, values in (("boundary", boundary), ("removed", removed), ("causes", causes)):
         if values is not None:
             result.metadata.set_item(f"Stereo.Detection.{name}", plain(values.reshape(shape), axes))
     ancestry.hand_on(pair, result)

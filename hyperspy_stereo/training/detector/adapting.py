@@ -15,20 +15,16 @@ import numpy as np
 import torch
 from tqdm import tqdm
 
-from hyperspy_stereo.lines.detection.adapted_look import (
+from hyperspy_stereo.lines.detection.adaptation import (
     PREFIX,
     SPREAD_LIKENESS,
     Adaptation,
     split_state,
 )
+from hyperspy_stereo.lines.detection.adapted_look import look_adapted
+from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
-from hyperspy_stereo.lines.detection.neural_detector import (
-    Maps,
-    Network,
-    detector_info,
-    look_adapted,
-    normalised,
-)
+from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.neural.weights import (
     ADAPTED,

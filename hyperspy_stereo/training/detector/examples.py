@@ -15,15 +15,12 @@ from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
+from hyperspy_stereo.image.ridge_detector import check_image
 from hyperspy_stereo.image.tiles import resized
-from hyperspy_stereo.lines.detection.detector_weights import thresholds
-from hyperspy_stereo.lines.detection.neural_detector import (
-    Maps,
-    adapted_channels,
-    detect_image,
-    detector_info,
-    prepared_image,
-)
+from hyperspy_stereo.lines.detection.adapted_look import adapted_channels
+from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
+from hyperspy_stereo.lines.detection.network import Maps
+from hyperspy_stereo.lines.detection.scale import reduce_image
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.labels import HALF_WIDTH
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
@@ -105,16 +102,19 @@ class Example:
 
 def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
     """Return the labelled views of a scene, each once and without its data strip."""
-    threshold, _ = thresholds(detector_info(weights)[1])
+    settings = UNetSettings(weights, straight_boundaries=False, second_look=True)
     examples = []
     for view, (image, label) in enumerate(zip(scene.clean, scene.label, strict=True)):
         is_repeated = view > 0 and np.array_equal(image, scene.clean[0])
         if view > 0 and (is_repeated or (label & IGNORE).all()):
             continue
         rows = picture_rows(data_strips(image)[:, None])
-        found = detect_image(image[rows], weights, straight_boundaries=False, second_look=True)
-        start, scale = (found.line, found.boundary), found.scale
-        examples.append(Example(prepared_image(image[rows]), label[rows], start, threshold, scale))
+        picture = check_image(image[rows])
+        is_valid = np.ones(picture.shape, bool)
+        result = find_lines(picture, Known(is_valid), settings)
+        prepared, _ = reduce_image(picture, is_valid, 1.0)
+        start, scale = (result.line, result.boundary), result.decisions.scale
+        examples.append(Example(prepared, label[rows], start, result.threshold, scale))
     return examples
 
 

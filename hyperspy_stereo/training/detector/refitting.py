@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.lines.detection.adapted_look import Maps, mix
+from hyperspy_stereo.lines.detection.adaptation import Maps, mix
 from hyperspy_stereo.lines.detection.detector_weights import fit_calibration
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.detector.examples import TOLERANCE_PX, Example

@@ -13,7 +13,7 @@ import torch
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.detection.adapted_look import split_state
+from hyperspy_stereo.lines.detection.adaptation import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.neural.weights import load_weights

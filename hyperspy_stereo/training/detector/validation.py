@@ -12,7 +12,8 @@ import torch
 
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, fit_calibration
-from hyperspy_stereo.lines.detection.neural_detector import look_again, normalised, unet_probability
+from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
+from hyperspy_stereo.lines.detection.second_look import look_again
 from hyperspy_stereo.neural.weights import save_weights
 from hyperspy_stereo.training.config import CALIBRATION, CRUDE, VALID
 from hyperspy_stereo.training.detector.config import ValidationSettings

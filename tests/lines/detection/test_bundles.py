@@ -4,7 +4,8 @@ import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.lines.detection.neural_detector import unet_probability, with_bundles
+from hyperspy_stereo.lines.detection.looks import with_bundles
+from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
 SIDE, MIDDLE, COUNT = 224, 112, 7
 Y, X = np.mgrid[:SIDE, :SIDE].astype(float)

@@ -7,8 +7,8 @@ from scipy import ndimage
 
 from hyperspy_stereo import Micrograph, load
 from hyperspy_stereo.lines.detection import lettering
+from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 from hyperspy_stereo.lines.detection.drawings import find_drawings
-from hyperspy_stereo.lines.detection.view_maps import Removed
 
 SIDE = 160
 
@@ -73,7 +73,7 @@ def test_drawings_add_neither_length_nor_area(is_lazy):
     assert not maps.mask()[0, :, :105].any()
     lines = maps.measure()
     assert SIDE < lines.total_length < 1.2 * SIDE
-    assert lines.area == np.sum(maps.attached("removed") != Removed.DRAWING) < 0.9 * SIDE**2
+    assert lines.area == np.sum(maps.attached("removed") != REMOVED_AREA) < 0.9 * SIDE**2
 
 
 @pytest.mark.slow
@@ -85,7 +85,7 @@ def test_removed_lines_are_measured_shown_and_saved(tmp_path):
     lines = maps.measure()
     assert lines.removed_length > 0.5 * SIDE
     assert "removed as artefacts" in repr(lines)
-    assert not (maps.mask() & (maps.attached("removed") == Removed.LOOK_ALIKE)).any()
+    assert not (maps.mask() & (maps.attached("removed") == REMOVED_LINE)).any()
     assert len(maps.plot_overlay().images) == len(maps.plot_overlay(look_alikes=None).images) + 1
 
     maps.isig[:100].save(tmp_path / "maps.hspy")

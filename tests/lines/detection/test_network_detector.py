@@ -10,7 +10,8 @@ import torch
 
 from hyperspy_stereo.image import tiles as tiling
 from hyperspy_stereo.image.tiles import lines_back
-from hyperspy_stereo.lines.detection import neural_detector as module
+from hyperspy_stereo.lines.detection import detector as module
+from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.weights import save_weights
@@ -113,17 +114,15 @@ def test_impossible_tiles_are_refused():
 
 
 @pytest.mark.parametrize(("fwhm", "scale"), [(1.5, "larger"), (4, "same"), (14, "smaller")])
-def test_lines_of_any_width_are_found_at_their_centre(fwhm, scale, monkeypatch):
-    sizes = []
-    seen = module.normalised
-    monkeypatch.setattr(module, "normalised", lambda v: sizes.append(v.shape[0]) or seen(v))
+def test_lines_of_any_width_are_found_at_their_centre(fwhm, scale):
     image = drawn((256, 256), [70, 180], fwhm)
-    line, _ = unet_probability(image, straight_boundaries=False)
-    assert (line[:, [70, 180]] > 0.25).mean() > 0.9
-    assert 2 <= (line > 0.25).sum(axis=1).mean() / 2 <= 7
-    same = [256, 192, 294]  # the whole view, and two looks beside that
-    larger, smaller = min(sizes[1:4]) > 256, max(sizes[1:4]) < 192
-    assert {"larger": larger, "same": sizes == same, "smaller": smaller}[scale]
+    lines = find_lines(
+        image, Known(is_valid=np.ones(image.shape, bool)), UNetSettings(straight_boundaries=False)
+    )
+    assert (lines.line[:, [70, 180]] > 0.25).mean() > 0.9
+    assert 2 <= (lines.line > 0.25).sum(axis=1).mean() / 2 <= 7
+    factor = lines.decisions.scale
+    assert {"larger": factor > 1.34, "same": factor == 1, "smaller": factor < 0.65}[scale]
 
 
 def test_wide_lines_with_sharp_edges_are_lines():

@@ -53,3 +53,21 @@ def test_lines_of_both_polarities_warn_unless_it_is_stated(recwarn):
     assert not any("polarity=" in str(warning.message) for warning in recwarn)
     with pytest.warns(ImageQualityWarning, match='State polarity="dark" or "bright"'):
         image.detect_dislocations()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["argument", "file"])
+def test_the_mode_decides_where_the_lines_do_not(source, recwarn):
+    image = Micrograph(foil([-30, 30, -30, 30], side=128))
+    options = {"mode": "WB-TEM"} if source == "argument" else {}
+    if source == "file":
+        image.metadata.General.title = "weak beam 12"
+    maps = image.detect_dislocations(**options)
+    assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
+    assert not any("polarity=" in str(warning.message) for warning in recwarn)
+
+
+def test_a_negative_overrules_its_mode_with_a_warning():
+    with pytest.warns(ImageQualityWarning, match="bright as in a negative"):
+        maps = Micrograph(foil([30, 30])).detect_dislocations(mode="BF-TEM")
+    assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]

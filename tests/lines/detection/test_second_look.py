@@ -7,7 +7,9 @@ import pytest
 from scipy import ndimage as ndi
 
 from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
-from hyperspy_stereo.lines.detection.second_look import equalise_contrast, find_arrays, merge_looks
+from hyperspy_stereo.lines.detection.causes import Cause
+from hyperspy_stereo.lines.detection.rules import apply_rules
+from hyperspy_stereo.lines.detection.second_look import SecondLook, equalise_contrast, find_arrays
 from hyperspy_stereo.lines.detection.trust import warnings_for
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.evaluation.scores import line_scores
@@ -67,15 +69,20 @@ def test_only_close_parallel_lines_are_an_array():
     assert not find_arrays(np.zeros((64, 64), np.float32)).any()
 
 
-@pytest.mark.parametrize(("length", "is_kept"), [(30, True), (130, False)])
-def test_a_long_look_alike_becomes_a_boundary_and_a_short_one_stays(length, is_kept):
+@pytest.mark.parametrize(
+    ("length", "probability", "is_kept"), [(30, 0.6, True), (130, 0.6, False), (130, 0.9, True)]
+)
+def test_a_long_trace_is_removed_unless_its_line_is_clear(length, probability, is_kept):
     line, fine_boundary = np.zeros((100, 100), np.float32), np.zeros((150, 150), np.float32)
-    line[49:52, 7 : 7 + 2 * length // 3] = 0.9
+    line[49:52, 7 : 7 + 2 * length // 3] = probability
     fine_boundary[69:81, 10 : 10 + length] = 1
-    second = np.zeros_like(fine_boundary), fine_boundary
-    new_line, new_boundary = merge_looks((line, np.zeros_like(line)), second)
+    nothing = np.zeros_like(line)
+    second = SecondLook((np.zeros_like(fine_boundary), fine_boundary), nothing > 0, nothing)
+    maps = second.add_to((line, nothing))
+    (new_line, new_boundary), causes = apply_rules(maps, 0.3, second, straight_boundaries=False)
     assert (new_line[50, 17] > 0.5) == is_kept
     assert new_boundary[50, 17] > 0.5
+    assert causes[50, 17] == (Cause.NONE if is_kept else Cause.TRACE)
 
 
 def test_dark_parts_get_the_contrast_of_bright_ones():

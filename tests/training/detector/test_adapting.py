@@ -9,7 +9,7 @@ from scipy import ndimage as ndi
 from skimage.io import imsave
 
 from hyperspy_stereo import Micrograph, StereoPair
-from hyperspy_stereo.lines.detection.adapted_look import Adaptation
+from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector_weights import calibrated
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings

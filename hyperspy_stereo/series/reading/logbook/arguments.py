@@ -15,7 +15,6 @@ from hyperspy.signals import BaseSignal, Signal2D
 from hyperspy_stereo.files.axes import set_step
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, defer_warnings
-from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
 from hyperspy_stereo.series.reading.logbook import tilt_stacks
 from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, draft_notes, draft_patterns
@@ -25,7 +24,6 @@ from hyperspy_stereo.series.reading.logbook.opening import (
     open_pattern,
     open_recording,
 )
-from hyperspy_stereo.series.reading.modes import checked_modes
 from hyperspy_stereo.series.reading.pixels import image_axes
 from hyperspy_stereo.series.reading.sheets.notes_files import (
     check_files,
@@ -37,6 +35,8 @@ from hyperspy_stereo.series.reading.sheets.notes_files import (
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
+from hyperspy_stereo.signals.steps.settings import tags
+from hyperspy_stereo.signals.steps.settings.modes import checked_modes
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 

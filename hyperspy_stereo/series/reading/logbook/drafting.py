@@ -11,14 +11,14 @@ import numpy as np
 from natsort import natsorted
 
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.logbook import opening, tilt_stacks
 from hyperspy_stereo.series.reading.logbook.pairing import Recording, is_pattern, pair_patterns
 from hyperspy_stereo.series.reading.logbook.strays import find_strays
-from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.series.reading.pixels import has_pixel_size, pixel_size_of
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.signals.steps.settings import tags
+from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
 from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 
 if TYPE_CHECKING:

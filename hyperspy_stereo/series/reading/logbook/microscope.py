@@ -12,10 +12,10 @@ from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.optics import describe_optics, list_changes, name_illumination
 from hyperspy_stereo.series.reading.pixels import check_kind
 from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
-from hyperspy_stereo.series.reading.tags import read_scan_rotation
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.signals.results.network import DislocationNetwork
+from hyperspy_stereo.signals.steps.settings.tags import read_scan_rotation
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

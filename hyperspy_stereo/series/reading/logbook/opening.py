@@ -22,8 +22,8 @@ from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     read_side_files,
     take_frame,
 )
-from hyperspy_stereo.series.reading.modes import read_possible_modes
 from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load_as_stored
+from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
 
 
 def open_recording(

@@ -12,7 +12,6 @@ import numpy as np
 
 from hyperspy_stereo.files.axes import is_reciprocal
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading import tags
 from hyperspy_stereo.series.reading.pixels import (
     has_pixel_size,
     image_axes,
@@ -20,6 +19,7 @@ from hyperspy_stereo.series.reading.pixels import (
     is_image,
     pixel_size_of,
 )
+from hyperspy_stereo.signals.steps.settings import tags
 from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, angle_between
 
 if TYPE_CHECKING:

@@ -203,7 +203,7 @@ def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
     record, found = result.metadata.Stereo.Detection, whole.metadata.Stereo.Detection
     frame = record.Volume.as_dictionary()
     del record.Volume
-    kept = [] if is_unchanged else ["images", "boundary", "removed"]
+    kept = [] if is_unchanged else ["images", "boundary", "removed", "causes"]
     if record.threshold != light_field.THRESHOLD:  # the user has set it
         kept.append("threshold")
     for name, value in found:

@@ -45,8 +45,8 @@ from hyperspy_stereo.signals.steps.detecting import (
     bears_text,
     in_memory,
     plain,
-    warn_of_strips,
 )
+from hyperspy_stereo.signals.steps.line_warnings import warn_of_strips
 from hyperspy_stereo.signals.steps.particles.tables import (
     COLUMNS,
     OUTLINED,

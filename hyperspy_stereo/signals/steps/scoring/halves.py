@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.noise.halves import split_noise
+from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
@@ -23,6 +24,7 @@ from hyperspy_stereo.signals.steps.few_views.detecting import (
     plan_detection,
 )
 from hyperspy_stereo.signals.steps.few_views.maps import area_in_whole_map
+from hyperspy_stereo.signals.steps.measuring import causes_of_view
 from hyperspy_stereo.signals.view_stack import RECORDED, VOLUME, ViewStack
 
 if TYPE_CHECKING:
@@ -142,11 +144,13 @@ def _restore_views(maps: Any) -> ViewStack:
     return ViewStack(images, axes=axes, metadata=metadata.as_dictionary())
 
 
-def _restore_settings(maps: ViewStack, method: str) -> dict[str, Any]:
+def _restore_settings(maps: Any, method: str) -> dict[str, Any]:
     """Return the options of ``detect_dislocations()`` that a map has recorded."""
     record = maps.metadata.Stereo.Detection.as_dictionary()
     names = OPTIONS.get(method, ("weights", "device"))
     settings = {name: record[name] for name in names if name in record}
+    if "roi" in settings:  # the record only describes it
+        settings["roi"] = causes_of_view(maps, 0) != Cause.OUTSIDE_ROI
     if "weights" in settings:
         settings["weights"] = settings["weights"].get("file", settings["weights"]["name"])
     return settings

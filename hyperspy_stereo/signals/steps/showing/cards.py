@@ -12,11 +12,14 @@ from hyperspy_stereo.records.summaries import html_card
 from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
+from hyperspy_stereo.signals.steps.decisions import read_decisions
 from hyperspy_stereo.signals.steps.settings import microscope
 from hyperspy_stereo.signals.view_stack import INCIDENCE, SEGMENT_GEOMETRY, ViewStack
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
+
+    from hyperspy_stereo.lines.detection.finding import Decisions
 
 Rows = list[tuple[str, str]]
 NOT_GIVEN, NOT_YET = "not given", "measured when it is needed"
@@ -179,10 +182,26 @@ def _describe_detection(views: ViewStack) -> Rows:
     else:
         method = f'each view by itself, with the method "{method}"'
     rows = [("lines are found in", method)]
-    polarity = detection.get_item("found_polarity")
-    if isinstance(polarity, list | tuple | np.ndarray):
-        rows.append(("contrast of the lines", f"{', '.join(dict.fromkeys(polarity))} (measured)"))
+    decisions = [] if views._lazy else [read_decisions(views, n) for n in range(views.n_views)]
+    describers = {
+        "valid area": lambda each: f"{each.area_fraction:.0%} of the image",
+        "scale of the detection": _describe_scale,
+        "contrast of the lines": _describe_polarity,
+    }
+    for name, describe in describers.items():
+        if texts := dict.fromkeys(describe(each) for each in decisions if each is not None):
+            rows.append((name, "; ".join(texts)))
     return rows
+
+
+def _describe_scale(decisions: Decisions) -> str:
+    width = f", for lines of {decisions.line_width:.0f} px" if decisions.line_width else ""
+    return f"{decisions.scale:.2g}{width}"
+
+
+def _describe_polarity(decisions: Decisions) -> str:
+    name = "dark" if decisions.has_dark_lines else "bright"
+    return f"{name} (measured)" if decisions.polarity_balance else name
 
 
 def _describe_storage(signal: Signal2D) -> str:

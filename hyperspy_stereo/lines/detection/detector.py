@@ -1,0 +1,112 @@
+"""The U-Net of some detector weights, ready to look at an image."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.image.tiles import in_tiles
+from hyperspy_stereo.lines.detection.adaptation import Adaptation, split_state
+from hyperspy_stereo.lines.detection.detector_weights import (
+    KIND,
+    DetectorWeights,
+    calibrated,
+    check_calibration,
+    thresholds,
+    weights_name,
+)
+from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
+from hyperspy_stereo.neural.device import checked_device
+from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+
+Weights = DetectorWeights | str | os.PathLike | None
+
+
+@dataclass(frozen=True, eq=False)
+class Detector:
+    """A `network`, the `info` of its weights, and its calibrations for lines and boundaries."""
+
+    network: Network
+    info: dict[str, Any]
+    calibrations: tuple[dict[str, Any], dict[str, Any]]
+
+    @property
+    def threshold(self) -> float:
+        """Calibrated probability above which a pixel shows a line."""
+        return thresholds(self.info)[0]
+
+    @property
+    def prefers_dark_lines(self) -> bool:
+        """Whether bright lines are inverted for it; a user's own network sees them as they are."""
+        is_shipped = self.info["name"] in [each.value for each in DetectorWeights]
+        return is_shipped or self.network.adapted is not None
+
+    def look(self, image: np.ndarray) -> Maps:
+        """Return the raw probabilities of lines and of boundaries from one pass over an image."""
+        line, boundary = in_tiles(self.network, normalised(image), multiple=self.network.multiple)
+        return line, boundary
+
+    def calibrate(self, maps: Maps) -> Maps:
+        """Return the calibrated probabilities for raw ones."""
+        return calibrated(maps[0], self.calibrations[0]), calibrated(maps[1], self.calibrations[1])
+
+
+def load_detector(weights: Weights = None, device: str | None = None) -> Detector:
+    """Return the detector of some weights; it is read again only if one of its files changes."""
+    path = file_of(weights_name(weights), KIND)
+    return _built(path, stamp_of(path), checked_device(device))
+
+
+def detector_info(weights: Weights = None) -> tuple[Path, dict[str, Any]]:
+    """Absolute path of `weights`, as in :func:`unet_probability`, and the content of their JSON.
+
+    Raises
+    ------
+    ValueError, TypeError
+        If the weights cannot be used.
+    """
+    path = file_of(weights_name(weights), KIND).resolve()
+    return path, dict(load_detector(path).info)
+
+
+@lru_cache(maxsize=4)
+def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
+    from hyperspy_stereo.neural.unet import ResidualUNet, folded
+
+    state, info = load_weights(path, KIND)
+    try:
+        module = ResidualUNet(**info["architecture"])
+    except TypeError as error:
+        raise ValueError(
+            f"{path.stem}.json gives the architecture {info['architecture']}, which is none of "
+            f"ResidualUNet ({error}): save the weights with network.architecture."
+        ) from error
+    if (module.inputs, module.outputs) != (2, 2):
+        raise ValueError(
+            f"{path.stem} takes {module.inputs} channels and gives {module.outputs}; a detector "
+            "takes the two of normalised() and gives lines and boundaries."
+        )
+    start_state, adapted_state = split_state(state)
+    restore(module, start_state, path.stem)
+    network = Network(folded(module), device)
+    if adapted_state:
+        Adaptation.from_info(info)  # refuses a damaged entry before any work is done
+        restore(module, adapted_state, path.stem)
+        network.adapted = Network(folded(module), device)
+    return Detector(network, info, _calibrations(info))
+
+
+def _calibrations(info: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """The tables for lines and boundaries that the weights' JSON gives, if any."""
+    tables = info.get("calibration") or {}
+    if not isinstance(tables, dict) or set(tables) - {"line", "boundary"}:
+        raise ValueError(
+            f"{info['name']}.json gives the calibration {tables!r}; a mapping with 'line' and "
+            "'boundary' is needed, or none at all."
+        )
+    return check_calibration(tables.get("line")), check_calibration(tables.get("boundary"))

@@ -1,0 +1,68 @@
+"""Maps of lines from the scale of the detector back to the pixels of the given image."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.geometry.polyline import evenly, tangents
+from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.image.tiles import LIMITS, resized
+from hyperspy_stereo.lines.tracing import trace_centre_lines
+
+CREST_OFFSETS_PX = np.arange(-2.0, 2.1, 0.5)  # across a line, over which its centre is averaged
+DRAWING_STEP_PX = 0.7
+
+
+def enlarge_lines(line: np.ndarray, shape: tuple[int, int], threshold: float) -> np.ndarray:
+    """Return a map of lines on a finer grid, where they are again 3 px wide.
+
+    The lines above the `threshold` are drawn apart from fainter ones, which would merge them.
+    """
+    if line.shape[0] >= LIMITS.coarse * shape[0]:
+        return resized(line, shape).clip(0, 1)
+    enlarged = np.zeros(shape, np.float32)
+    is_line = line > threshold
+    faint = np.where(ndimage.maximum_filter(is_line, 3), 0, line)
+    candidates = trace_centre_lines(line > min(LIMITS.faintest, threshold))
+    _draw_lines(enlarged, candidates, line, np.minimum(line, threshold) * (faint > 0))
+    _draw_lines(enlarged, trace_centre_lines(is_line), line, ndimage.maximum_filter(line, 3))
+    return enlarged
+
+
+def enlarge_labels(labels: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Return a map of numbered lines on a finer grid, where they are again 3 px wide."""
+    enlarged = np.zeros(shape, labels.dtype)
+    if labels.any():
+        is_line = labels > 0
+        values = ndimage.maximum_filter(labels, 3)
+        _draw_lines(enlarged, trace_centre_lines(is_line), is_line.astype(np.float32), values)
+    return enlarged
+
+
+def _draw_lines(
+    canvas: np.ndarray, lines: list[np.ndarray], probability: np.ndarray, values: np.ndarray
+) -> None:
+    """Draw the lines of a coarse map along the crests of its `probability`, with its `values`."""
+    if not lines:
+        return
+    factors = np.divide(canvas.shape, values.shape)[::-1]
+    step = DRAWING_STEP_PX / factors.max()
+    lines = [np.hstack([line, _move_to_crest(line, probability)]) for line in lines]
+    points = np.vstack([evenly(line, step) for line in lines])
+    along = nearest_values(values, points[:, :2])
+    columns, rows = np.rint((points[:, 2:] + 0.5) * factors - 0.5).astype(int).T
+    for down, right in np.ndindex(3, 3):
+        y = (rows + down - 1).clip(0, canvas.shape[0] - 1)
+        x = (columns + right - 1).clip(0, canvas.shape[1] - 1)
+        np.maximum.at(canvas, (y, x), along)
+
+
+def _move_to_crest(line: np.ndarray, probability: np.ndarray) -> np.ndarray:
+    """Return a centre line without the steps of the pixels; its ends stay on their junctions."""
+    normals = tangents(line)[:, ::-1] * (1, -1)
+    across = line[:, None] + CREST_OFFSETS_PX[:, None] * normals[:, None]
+    weights = ndimage.map_coordinates(probability, across.T[::-1], order=1, mode="nearest").T ** 2
+    offsets = weights @ CREST_OFFSETS_PX / np.maximum(weights.sum(axis=1), 1e-9)
+    offsets[[0, -1]] = 0
+    return line + offsets[:, None] * normals

@@ -1,0 +1,115 @@
+"""Warns of views whose detected lines should not be trusted."""
+
+from __future__ import annotations
+
+import warnings
+
+import numpy as np
+
+from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
+from hyperspy_stereo.image.tiles import binned, binned_maximum
+from hyperspy_stereo.lines.detection.area import fill_missing
+from hyperspy_stereo.lines.detection.causes import Cause, is_removed
+from hyperspy_stereo.lines.detection.finding import ImageLines
+from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
+from hyperspy_stereo.lines.detection.trust import warnings_for
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+
+MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns
+# Lines that are this wide for their image, and show only at such a scale, may be something else.
+MAX_WIDTH_FRACTION, MAX_DOUBTFUL_SCALE = 1 / 40, 0.25
+
+
+def warn_of_lines(
+    images: np.ndarray,
+    results: dict[int, ImageLines],
+    has_second_look: bool,
+    expects_dark_lines: bool | None,
+) -> None:
+    """Say which of the `results`, by the numbers of their views, are doubtful; each reason once."""
+    reasons: dict[str, list[int]] = {}
+    for image, (number, lines) in zip(images, results.items(), strict=True):
+        doubts = [
+            *_judge_lines(image, lines, has_second_look),
+            *_judge_scale(lines),
+            *_judge_polarity(lines, expects_dark_lines),
+            *_judge_removed(lines),
+        ]
+        for reason in doubts:
+            reasons.setdefault(reason, []).append(number)
+    for reason, numbers in reasons.items():
+        named = ", ".join(str(number) for number in numbers)
+        warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=6)
+
+
+def _judge_lines(image: np.ndarray, lines: ImageLines, has_second_look: bool) -> list[str]:
+    """Return the doubts of the statistics of a view, in about the pixels of the detector."""
+    if lines.decisions.area_fraction == 0:
+        return ["no part of it shows the specimen, so that it has neither lines nor an area."]
+    binning = max(round(1 / lines.decisions.scale), 1)
+    rows = slice(picture_rows(lines.causes == Cause.DRAWING).stop)
+    image = binned(fill_missing(image[rows]), binning)
+    probability = binned_maximum(lines.line[rows], binning)
+    boundary = binned(lines.boundary[rows], binning) if has_second_look else None
+    return warnings_for(image, probability, lines.threshold, boundary, binning)
+
+
+def _judge_scale(lines: ImageLines) -> list[str]:
+    scale, width = lines.decisions.scale, lines.decisions.line_width
+    if scale > MAX_DOUBTFUL_SCALE or width < MAX_WIDTH_FRACTION * min(lines.line.shape):
+        return []
+    return [
+        f"the lines are taken to be {width:.0f} px wide, which bend contours and rows of spots can "
+        "be too. Check them with plot_overlay(); scales=1 looks for narrow lines only."
+    ]
+
+
+def _judge_polarity(lines: ImageLines, expects_dark_lines: bool | None) -> list[str]:
+    polarity = Polarity(lines.decisions.has_dark_lines, lines.decisions.polarity_balance)
+    advice = f'State polarity="{DARK}" or "{BRIGHT}".'
+    if expects_dark_lines is None and polarity.is_doubtful:
+        return [
+            f"the lines are taken to be {polarity.name}, but nearly as many have the opposite "
+            f"contrast, as fringes and slip traces do. {advice}"
+        ]
+    if expects_dark_lines not in (None, polarity.is_dark):
+        return [
+            f"the lines are taken to be {polarity.name} as in a negative, although the imaging "
+            f"mode gives the opposite. {advice}"
+        ]
+    return []
+
+
+def _judge_removed(lines: ImageLines) -> list[str]:
+    # The areas of the masks tell quickly where the lines need not be traced.
+    n_removed = np.count_nonzero(is_removed(lines.causes))
+    if n_removed <= MAX_REMOVED_FRACTION / 2 * np.count_nonzero(lines.line > lines.threshold):
+        return []
+    if lines.pieces.removed_fraction <= MAX_REMOVED_FRACTION:
+        return []
+    return [
+        f"{lines.pieces.removed_fraction:.0%} of the detected length was removed as fringes, "
+        "traces or boundaries; plot_overlay() shows it in purple. If those are dislocations, give "
+        "second_look=False and straight_boundaries=False."
+    ]
+
+
+def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:
+    """Rows of (V, H, W) that show the specimen; warns of others."""
+    strips = np.any([data_strips(fill_missing(view)) for view in views], axis=0)
+    rows = picture_rows(strips[:, None])
+    warn_of_strips(rows, len(strips), stacklevel + 1)
+    return rows
+
+
+def warn_of_strips(rows: slice, height: int, stacklevel: int = 4) -> None:
+    """Say that only some rows of images were looked at, if it is so."""
+    if rows.stop - rows.start < height:
+        kept = f"{rows.start or ''}:{rows.stop if rows.stop < height else ''}"
+        warnings.warn(
+            f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
+            f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
+            "count as area of the specimen either.",
+            ImageQualityWarning,
+            stacklevel=stacklevel,
+        )
