@@ -29,7 +29,7 @@ STORED_FUNCTIONS = (
     "datasets.demo_scan._draw_counts",
     "engines.light_field.reconstruction.lines_from_cores",
     "engines.light_field.volume.find_cores",
-    "lines.detection.lettering.find_lettering",
+    "lines.detection.area.lettering.find_lettering",
     "lines.detection.finding.find_lines",
     "lines.detection.polarity.find_polarity",
     "lines.fit.refine.refine_lines",

@@ -208,11 +208,6 @@ TABLE = {
         ValueError,
         "method must be one of",
     ),
-    "detect on NaN": (
-        lambda: StereoPair(with_nan(RNG.random((2, 32, 32)))).detect_dislocations(),
-        ValueError,
-        "NaN",
-    ),
     "detect on a scan of views": (
         lambda: StereoPair(RNG.random((2, 2, 3, 32, 32))).detect_dislocations(),
         ValueError,
@@ -229,7 +224,7 @@ TABLE = {
         ValueError,
         "divide a mask",
     ),
-    "NaN in a map": (lambda: DislocationMap(with_nan(np.eye(32))).mask(), ValueError, "NaN"),
+    "a map of 255": (lambda: DislocationMap(255 * np.eye(32)).mask(), ValueError, "from 0 to 1"),
     "complex map": (lambda: DislocationMap(np.eye(32) * 1j).mask(), TypeError, "real"),
     "threshold above 1": (lambda: maps().mask(1.5), ValueError, "between 0 and 1"),
     "threshold is text": (lambda: maps().mask("high"), TypeError, "must be a number"),

@@ -14,7 +14,7 @@ import numpy as np
 from scipy import ndimage
 
 from benchmarks.detection.lettered_scenes import letter_specimen, paint_specimen
-from hyperspy_stereo.lines.detection.lettering import find_lettering
+from hyperspy_stereo.lines.detection.area.lettering import find_lettering
 from hyperspy_stereo.lines.detection.polarity import find_polarity
 from hyperspy_stereo.training.recipe.strained import strained_scene
 

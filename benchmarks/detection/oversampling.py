@@ -83,7 +83,7 @@ def score_field(path: Path, factor: int) -> float:
     images, given, truths = load_field(path)
     if factor > 1:
         images = [oversample_signal(image, factor, seed) for seed, image in enumerate(images)]
-    network = reconstruct_series(images, **given)
+    network = reconstruct_series(images, **given | {"refine": False})
     points = network.points_in_scan * truths[0]["step_nm"] / factor
     return score_points(points, network.line_index, truths)["depth"]
 

@@ -21,12 +21,12 @@ from hyperspy_stereo.records.warning_classes import (
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.decisions import stack_decisions, write_decisions
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
 from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
-from hyperspy_stereo.signals.steps.measuring import (
+from hyperspy_stereo.signals.steps.lines.decisions import stack_decisions, write_decisions
+from hyperspy_stereo.signals.steps.lines.measuring import (
     check_probabilities,
     lines_of_view,
     measure_foil_fraction,

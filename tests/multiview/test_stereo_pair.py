@@ -8,6 +8,7 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 from skimage.transform import rescale
 
+from benchmarks.detection.own_foils import oversample
 from hyperspy_stereo import DislocationMap, DislocationNetwork, StereoPair
 from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
 from hyperspy_stereo.engines.multiview.posing.pair import pair_rotations
@@ -128,6 +129,17 @@ def test_the_presentation_of_a_pair_does_not_change_its_lines(images, maps, line
     # One of the sixteen arcs is 0.06, and single changes gain or lose up to three.
     assert min(agreements.values()) > 0.75, agreements
     assert np.mean(list(agreements.values())) > 0.88, agreements
+
+
+@pytest.mark.slow
+def test_a_pair_that_is_sampled_four_times_as_finely_keeps_its_depths(images, maps, lines):
+    frames = [oversample(image, 4, seed) for seed, image in enumerate(images)]
+    fine = StereoPair.from_images(*frames, ANGLE_DEG).align(AXIS_DEG).detect_dislocations()
+    points = (points_in_view(fine.reconstruct(), fine) - np.array([1.5, 1.5, 0])) / 4
+    camera, true = cameras_of()[0], np.vstack(ARCS)
+    true = np.column_stack([project(camera, true), true @ beam_directions(camera)])
+    as_given = measure_agreement(points_in_view(lines, maps), true)
+    assert measure_agreement(points, true) > as_given - 0.03
 
 
 @pytest.mark.slow

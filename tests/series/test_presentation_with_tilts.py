@@ -8,6 +8,7 @@ from hyperspy.signals import Signal2D
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
+from benchmarks.detection.oversampling import score_field
 from benchmarks.fields.ground import Plan, load_field, simulate_field
 from benchmarks.scans.image_ground import save_area
 from benchmarks.specimens.ground import STEEL
@@ -88,3 +89,7 @@ def test_lines_and_depths_are_those_of_the_unchanged_images(field, unchanged, na
     assert np.ptp(depths) > 5 * MAX_DEPTH_ERROR_NM
     assert np.mean((distances < MAX_DISTANCE_PX) & is_at_depth) > min_agreement
     assert np.mean(new_distances < MAX_DISTANCE_PX) > min_agreement
+
+
+def test_a_field_that_is_sampled_four_times_as_finely_keeps_its_depths(field):
+    assert score_field(field, factor=4) > score_field(field, factor=1) - 0.03

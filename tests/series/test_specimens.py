@@ -13,9 +13,10 @@ from benchmarks.specimens.ground import IRON, STEEL, simulate_specimen
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.detection.doubting import find_doubted
+from hyperspy_stereo.lines.detection.features import read_doubt
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.lines.detection.polarity import find_polarity
+from hyperspy_stereo.lines.detection.rules import find_look_alikes
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
@@ -127,7 +128,9 @@ def test_one_image_doubts_the_fringes_of_its_faults(faulted, polarity):
     network, images, _ = faulted
     image = polarity * images[0].data
     line, _ = unet_probability(image)
-    is_doubted = find_doubted(image if find_polarity(image).is_dark else -image, line, None)
+    is_doubted = find_look_alikes(
+        line, read_doubt(image if find_polarity(image).is_dark else -image)
+    )
 
     def measure_doubted(points):
         return nearest_values(is_doubted, points[:, :2]).mean()

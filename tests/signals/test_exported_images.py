@@ -73,7 +73,7 @@ def test_blank_margins_are_no_volume_of_a_pair():
     margin = ((0, 0), (0, 0), (0, 40))
     pair = StereoPair.from_images(*np.pad(images, margin), 8)
     lines = DislocationMap.from_masks(np.pad(masks, margin), pair).reconstruct(refine=None)
-    assert lines.foil_fraction == pytest.approx(0.8)
+    assert lines.foil_fraction == pytest.approx(0.79, abs=0.002)  # without its rim of 2 px
 
 
 @pytest.mark.parametrize("step", ["detect_particles", "detect_dislocations"])

@@ -12,8 +12,8 @@ from scipy import ndimage as ndi
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
-from hyperspy_stereo.image.blank_areas import find_holes
 from hyperspy_stereo.image.fingerprint import is_same_image
+from hyperspy_stereo.lines.detection.area.blank_areas import find_holes
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
 from hyperspy_stereo.series.reading.region import check_memory, check_size
@@ -253,6 +253,14 @@ def test_a_region_is_in_the_units_of_the_first_image(roi, area):
     assert not region[181, 181]
     with pytest.raises(ValueError, match="x runs from 100"):
         read(signals, roi=hs.roi.CircleROI(0.1, 0.1, 0.05))
+
+
+def test_a_mask_of_the_first_image_is_a_region():
+    mask = np.zeros((200, 200), bool)
+    mask[40:150, 20:90] = True
+    recorded = read(pair(200, scale=1), roi=mask)
+    np.testing.assert_array_equal(recorded.region, mask)
+    assert recorded.record["roi"] == "a mask of 7700 pixels"
 
 
 @pytest.mark.parametrize("radius", [3, 4.5, 6])

@@ -63,7 +63,7 @@ def test_masks_without_lines_have_a_defined_score(truth, form):
 
 
 def test_a_map_that_holds_no_probabilities_is_refused(truth):
-    for bad, message in ((np.where(truth, np.nan, 0), "NaN"), (255.0 * truth, "from 0 to 1")):
+    for bad, message in ((np.where(truth, np.inf, 0), "to inf"), (255.0 * truth, "from 0 to 1")):
         with pytest.raises(ValueError, match=message):
             DislocationMap(bad).topology_score(truth, settings=ONE)
 

@@ -9,7 +9,7 @@ from benchmarks.detection.areas import measure_changes
 from benchmarks.detection.own_foils import add_noise, cover_part, paint_foil
 from hyperspy_stereo import DislocationMap, ImageQualityWarning, Micrograph, StereoPair
 from hyperspy_stereo.geometry.polygon import fill_polygon
-from hyperspy_stereo.lines.detection.area import find_excluded_area
+from hyperspy_stereo.lines.detection.area.valid_area import find_excluded_area
 from hyperspy_stereo.lines.detection.causes import Cause
 
 SIDE, PIXEL_NM = 128, 2.0
@@ -102,7 +102,8 @@ def test_a_map_that_was_cut_by_a_roi_counts_only_what_is_inside(maps):
 def test_an_image_is_outside_where_it_is_nan():
     measured = micrograph(np.where(LEFT_HALF, two_lines(), np.nan)).detect_dislocations().measure()
     assert len(measured.lines) == 1
-    assert measured.area == pytest.approx((SIDE * PIXEL_NM) ** 2 / 2, rel=0.06)
+    n_columns = measured.area / PIXEL_NM**2 / SIDE
+    assert SIDE / 2 - 6 < n_columns < SIDE / 2  # no line is found in the rim
 
 
 def test_an_image_of_nan_has_no_density():

@@ -20,7 +20,7 @@ from hyperspy_stereo.image.ridge_detector import (
 )
 from hyperspy_stereo.image.tiles import reduce_mask, resized
 from hyperspy_stereo.lines.detection.adapted_look import measure_likeness, with_adapted
-from hyperspy_stereo.lines.detection.area import (
+from hyperspy_stereo.lines.detection.area.valid_area import (
     exclude_invalid,
     exclude_outside,
     fill_missing,

@@ -31,7 +31,7 @@ from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.region import MIN_REGION_PX
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.roi import Grid, describe_roi, roi_contains
+from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi, roi_contains
 
 # Entries of the record that the fit ends.
 OF_GEOMETRY = (

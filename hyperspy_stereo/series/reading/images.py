@@ -16,7 +16,7 @@ from hyperspy_stereo.engines.multiview.notes.notes import Notes, list_missing, o
 from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.image.fingerprint import image_fingerprint
-from hyperspy_stereo.lines.detection.area import find_excluded_area
+from hyperspy_stereo.lines.detection.area.valid_area import find_excluded_area
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
 from hyperspy_stereo.records.provenance import sources_of
@@ -46,8 +46,8 @@ from hyperspy_stereo.series.reading.region import (
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps.roi import describe_roi
 from hyperspy_stereo.signals.steps.settings.modes import checked_modes
+from hyperspy_stereo.signals.steps.settings.roi import describe_roi
 from hyperspy_stereo.signals.steps.settings.tags import read_scan_rotation
 
 if TYPE_CHECKING:

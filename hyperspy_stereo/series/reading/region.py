@@ -13,7 +13,7 @@ from hyperspy_stereo.lines.detection.scale import MAX_SIDE_PX as MAX_VIEW_SIDE_P
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.pixels import image_axes
-from hyperspy_stereo.signals.steps.roi import Grid, describe_roi, roi_contains
+from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi, roi_contains
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

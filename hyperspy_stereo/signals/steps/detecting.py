@@ -32,14 +32,18 @@ from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.renewal import ancestry
-from hyperspy_stereo.signals.steps.decisions import read_decisions, stack_decisions, write_decisions
-from hyperspy_stereo.signals.steps.line_warnings import rows_without_strips, warn_of_lines
-from hyperspy_stereo.signals.steps.roi import describe_roi, mask_of_roi
+from hyperspy_stereo.signals.steps.lines.decisions import (
+    read_decisions,
+    stack_decisions,
+    write_decisions,
+)
+from hyperspy_stereo.signals.steps.lines.line_warnings import rows_without_strips, warn_of_lines
 from hyperspy_stereo.signals.steps.settings.modes import (
     checked_modes,
     expect_dark_lines,
     read_possible_modes,
 )
+from hyperspy_stereo.signals.steps.settings.roi import describe_roi, mask_of_roi
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
 
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one

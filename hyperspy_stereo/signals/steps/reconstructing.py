@@ -10,7 +10,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
-from hyperspy_stereo.lines.detection.area import fill_missing
+from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.registration.face_parallax import measure_face_parallax
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit

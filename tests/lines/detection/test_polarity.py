@@ -3,9 +3,11 @@
 import numpy as np
 import pytest
 
+from benchmarks.detection.own_foils import add_noise, paint_foil
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.training.recipe.strained import strained_scene
 
 
 def foil(contrasts, seed=0, side=96):
@@ -67,7 +69,16 @@ def test_the_mode_decides_where_the_lines_do_not(source, recwarn):
     assert not any("polarity=" in str(warning.message) for warning in recwarn)
 
 
-def test_a_negative_overrules_its_mode_with_a_warning():
-    with pytest.warns(ImageQualityWarning, match="bright as in a negative"):
-        maps = Micrograph(foil([30, 30])).detect_dislocations(mode="BF-TEM")
+@pytest.mark.slow
+def test_a_clear_negative_overrules_its_mode_with_a_warning():
+    negative = -add_noise(paint_foil(0, 192)[0], np.random.default_rng(0))
+    with pytest.warns(ImageQualityWarning, match="bright, as in a negative"):
+        maps = Micrograph(negative).detect_dislocations(mode="BF-TEM")
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
+
+
+@pytest.mark.slow
+def test_bright_slip_traces_seldom_outvote_dark_lines_in_silence():
+    scenes = [strained_scene(2_580_000 + n, subject="pile-up") for n in range(12)]
+    polarities = [find_polarity(scene.clean[0]) for scene in scenes]
+    assert sum(not each.is_dark and not each.is_doubtful for each in polarities) <= 2

@@ -17,7 +17,7 @@ from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import bears_text
 from hyperspy_stereo.signals.steps.few_views.apertures import has_apertures, read_apertures
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import warn_of_guessed_band
-from hyperspy_stereo.signals.steps.line_warnings import rows_without_strips
+from hyperspy_stereo.signals.steps.lines.line_warnings import rows_without_strips
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
 

@@ -46,7 +46,7 @@ from hyperspy_stereo.signals.steps.detecting import (
     in_memory,
     plain,
 )
-from hyperspy_stereo.signals.steps.line_warnings import warn_of_strips
+from hyperspy_stereo.signals.steps.lines.line_warnings import warn_of_strips
 from hyperspy_stereo.signals.steps.particles.tables import (
     COLUMNS,
     OUTLINED,

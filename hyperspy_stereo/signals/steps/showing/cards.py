@@ -12,7 +12,7 @@ from hyperspy_stereo.records.summaries import html_card
 from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
-from hyperspy_stereo.signals.steps.decisions import read_decisions
+from hyperspy_stereo.signals.steps.lines.decisions import read_decisions
 from hyperspy_stereo.signals.steps.settings import microscope
 from hyperspy_stereo.signals.view_stack import INCIDENCE, SEGMENT_GEOMETRY, ViewStack
 

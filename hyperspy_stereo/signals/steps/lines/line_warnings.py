@@ -8,7 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
 from hyperspy_stereo.image.tiles import binned, binned_maximum
-from hyperspy_stereo.lines.detection.area import fill_missing
+from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.detection.finding import ImageLines
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
@@ -67,17 +67,16 @@ def _judge_scale(lines: ImageLines) -> list[str]:
 def _judge_polarity(lines: ImageLines, expects_dark_lines: bool | None) -> list[str]:
     polarity = Polarity(lines.decisions.has_dark_lines, lines.decisions.polarity_balance)
     advice = f'State polarity="{DARK}" or "{BRIGHT}".'
+    is_contradicted = (polarity.balance < 0) == polarity.is_dark and not polarity.is_doubtful
     if expects_dark_lines is None and polarity.is_doubtful:
-        return [
-            f"the lines are taken to be {polarity.name}, but nearly as many have the opposite "
-            f"contrast, as fringes and slip traces do. {advice}"
-        ]
-    if expects_dark_lines not in (None, polarity.is_dark):
-        return [
-            f"the lines are taken to be {polarity.name} as in a negative, although the imaging "
-            f"mode gives the opposite. {advice}"
-        ]
-    return []
+        reason = "but hardly more clear lines have this contrast than the opposite one"
+    elif expects_dark_lines not in (None, polarity.is_dark):
+        reason = "as in a negative, although the imaging mode gives the opposite"
+    elif polarity.balance and is_contradicted:
+        reason = "as in the imaging mode, although they seem to have the opposite contrast"
+    else:
+        return []
+    return [f"the lines are taken to be {polarity.name}, {reason}. {advice}"]
 
 
 def _judge_removed(lines: ImageLines) -> list[str]:

@@ -5,10 +5,14 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.image.blank_areas import MIN_FOIL_FRACTION, find_filled_patches, find_holes
 from hyperspy_stereo.image.tiles import binned, unbinned
+from hyperspy_stereo.lines.detection.area.blank_areas import (
+    MIN_FOIL_FRACTION,
+    find_filled_patches,
+    find_holes,
+)
+from hyperspy_stereo.lines.detection.area.drawings import find_drawings
 from hyperspy_stereo.lines.detection.causes import Cause
-from hyperspy_stereo.lines.detection.drawings import find_drawings
 
 BLANK_SEARCH_SIDE_PX = 256  # at least, after binning
 

@@ -54,9 +54,8 @@ def find_holes(image: np.ndarray, is_valid: np.ndarray | None = None) -> np.ndar
     level = np.median(local_mean[brightest & has_window])
     noise = MAD * np.median(np.abs(detail[brightest & has_window]))
     contrast = level - np.quantile(smooth[is_valid], FAR_QUANTILE)
-    differs = is_valid & (
-        local_mean < level - max(MIN_DETAIL * contrast, MIN_DETAIL_SIGMAS * noise)
-    )
+    min_step = max(MIN_DETAIL * contrast, MIN_DETAIL_SIGMAS * noise)
+    differs = is_valid & (local_mean < level - min_step)
     if not differs.any():
         return is_hole
     contrast = min(contrast, MAX_CONTRAST_PER_STEP * (level - np.median(smooth[differs])))
@@ -71,7 +70,8 @@ def find_holes(image: np.ndarray, is_valid: np.ndarray | None = None) -> np.ndar
         return is_hole
     plateaus = ndimage.binary_propagation(cores, mask=is_bright & is_valid)
     is_foil = is_valid & ~_grow(plateaus, EDGE_PX)
-    if is_foil.sum() < MIN_FOIL_FRACTION * is_valid.sum():
+    is_only_a_band = not ndimage.minimum_filter(is_foil, 2 * WINDOW_PX).any()
+    if is_only_a_band or is_foil.sum() < MIN_FOIL_FRACTION * is_valid.sum():
         return is_hole
     similar_fraction = np.mean(smooth[is_foil] > lowest - MIN_GAP * contrast)
     if similar_fraction > MAX_FADING_FRACTION:

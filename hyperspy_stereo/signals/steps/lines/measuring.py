@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.ridge_detector import STRICT
-from hyperspy_stereo.lines.detection.area import exclude_outside, find_excluded_area
+from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, find_excluded_area
 from hyperspy_stereo.lines.detection.causes import Cause, from_removed, is_excluded
 from hyperspy_stereo.lines.detection.finding import Decisions, ImageLines
-from hyperspy_stereo.signals.steps.decisions import read_decisions
 from hyperspy_stereo.signals.steps.detecting import bears_text
-from hyperspy_stereo.signals.steps.roi import mask_of_roi
+from hyperspy_stereo.signals.steps.lines.decisions import read_decisions
+from hyperspy_stereo.signals.steps.settings.roi import mask_of_roi
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
