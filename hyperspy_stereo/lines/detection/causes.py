@@ -21,6 +21,7 @@ class Cause(IntEnum):
     TRACE = 10
     LOOK_ALIKE = 11
     STRAIGHT = 12
+    CLASSIFIED = 13
 
     @property
     def description(self) -> str:
@@ -37,6 +38,7 @@ DESCRIPTIONS = {
     Cause.TRACE: "slip trace or fault",
     Cause.LOOK_ALIKE: "fringe, curtain or particle",
     Cause.STRAIGHT: "straight through the image",
+    Cause.CLASSIFIED: "artefact by DINOv2",
 }
 
 

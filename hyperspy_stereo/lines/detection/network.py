@@ -117,6 +117,15 @@ class Network:
                 means.append(torch.cat([level[0].mean((1, 2)) for level in levels]).cpu().numpy())
         return np.log(np.mean(means, axis=0, dtype=float) + MIN_ACTIVATION)
 
+    def activations(self, tile: Tensor) -> list[Tensor]:
+        """Return the maps of each level of the encoder, and of the decoder's last block."""
+        import torch
+
+        with full_precision(self._device):
+            given = tile.to(self._device, torch.float32, memory_format=torch.channels_last)
+            levels = self._module.encoder(self._module.stem(given))
+            return [*levels, self._module.decoder(levels)]
+
     def __call__(self, channels: np.ndarray) -> np.ndarray:
         return self._run(channels).sigmoid().cpu().numpy()
 

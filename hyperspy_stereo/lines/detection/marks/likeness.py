@@ -1,0 +1,82 @@
+"""How much the pieces of line of one image resemble each other, and how marks spread by that."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+
+from hyperspy_stereo.lines.detection.features import load_network
+from hyperspy_stereo.lines.detection.marks.pooling import pool_along_pieces
+from hyperspy_stereo.lines.detection.network import normalised
+from hyperspy_stereo.lines.detection.pieces import Pieces
+from hyperspy_stereo.neural.device import checked_device
+
+MIN_VARIANCE_FRACTION = 0.1  # of the mean variance, added to that of each channel
+DIRECTION_SHARPNESS = 0.4
+MARK_SHARPNESS = 2.0
+MARK_DOUBT = 2.0  # that a mark asks for, with either sign
+MARK_NOISE = 0.3  # variance, by which marks may contradict each other
+
+
+@dataclass(frozen=True, eq=False)
+class Appearances:
+    """Unit vectors of what P pieces look like.
+
+    Attributes
+    ----------
+    features : (P, n) ndarray
+        How the activations of the U-Net for artefacts differ from their mean over all lines.
+    directions : (P, 2) ndarray
+        Cosine and sine of twice the angle of each piece.
+    """
+
+    features: np.ndarray
+    directions: np.ndarray
+
+    def compare(self, others: np.ndarray, sharpness: float) -> np.ndarray:
+        """Return from 0 to 1 how much each piece resembles some `others`, (P, len(others))."""
+        similarity = self.features @ self.features[others].T
+        alignment = self.directions @ self.directions[others].T
+        return np.exp(sharpness * (similarity - 1) + DIRECTION_SHARPNESS * (alignment - 1))
+
+
+def describe_pieces(
+    view: np.ndarray, pieces: Pieces, scale: float, device: str | None = None
+) -> Appearances:
+    """Return the appearances of some pieces in a `view_at_scale` of their image."""
+    if not pieces.paths:
+        return Appearances(np.zeros((0, 1)), np.zeros((0, 2)))
+    network = load_network(checked_device(device))
+    means = pool_along_pieces(
+        network.activations, normalised(view), pieces, scale, network.multiple
+    )
+    features = np.sqrt(means.clip(0))
+    weights = pieces.lengths * (pieces.doubts < 0) + 1e-6
+    features -= np.average(features, axis=0, weights=weights)
+    variance = np.average(features**2, axis=0, weights=weights)
+    features /= np.sqrt(variance + MIN_VARIANCE_FRACTION * variance.mean() + 1e-12)
+
+    steps = [np.diff(path, axis=0) @ (1, 1j) for path in pieces.paths]
+    doubled = np.array([np.sum(each**2) for each in steps])
+    return Appearances(
+        _unit_rows(features), _unit_rows(np.column_stack([doubled.real, doubled.imag]))
+    )
+
+
+def spread_marks(doubts: np.ndarray, marks: np.ndarray, appearances: Appearances) -> np.ndarray:
+    """Return the doubts (P,) after some `marks`, which are 1 for false, -1 for true, and else 0.
+
+    The change of the doubts is a Gaussian process whose kernel is the likeness of two pieces.
+    """
+    marked = np.flatnonzero(marks)
+    if len(marked) == 0:
+        return doubts
+    likeness = appearances.compare(marked, MARK_SHARPNESS)
+    wanted = marks[marked] * (MARK_DOUBT - marks[marked] * doubts[marked]).clip(0)
+    amounts = np.linalg.solve(likeness[marked] + MARK_NOISE * np.eye(len(marked)), wanted)
+    return np.where(marks == 0, doubts + likeness @ amounts, MARK_DOUBT * marks)
+
+
+def _unit_rows(rows: np.ndarray) -> np.ndarray:
+    return rows / (np.linalg.norm(rows, axis=1, keepdims=True) + 1e-6)
