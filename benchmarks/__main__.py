@@ -84,6 +84,8 @@ SUBJECTS = {
         "lettering-training",
         "adapting",
         "unlabelled",
+        "artefacts",
+        "artefacts-training",
     ],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": [
