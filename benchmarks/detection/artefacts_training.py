@@ -20,7 +20,11 @@ import numpy as np
 from scipy import ndimage
 from sklearn.linear_model import LogisticRegression
 
-from benchmarks.detection.cluttered_scenes import ClutteredScene, paint_cluttered_scene
+from benchmarks.detection.cluttered_scenes import (
+    ClutteredScene,
+    paint_cluttered_scene,
+    paint_specimen_scene,
+)
 from benchmarks.detection.described_lines import (
     Described,
     describe_file,
@@ -33,10 +37,10 @@ from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.marks import dinov2
 
-SEEDS = range(5_940_000, 5_940_420)
+CLUTTERED_SEEDS, SPECIMEN_SEEDS = range(5_940_000, 5_940_420), range(5_941_000, 5_941_320)
 MAX_TRUE_DISTANCE_PX = 2.0  # from a painted line
 MIN_FALSE_DISTANCE_PX = 4.0
-PAINTED_WEIGHT = 0.6  # of all painted scenes together; the measured images have the remainder
+PAINTED_WEIGHT = 0.8  # of all painted scenes together; the measured images have the remainder
 PENALTY = 0.1  # on the squared weights of standardised features, against the mean loss
 
 
@@ -61,7 +65,7 @@ def describe_scene(scene: ClutteredScene) -> Described:
 
 def make_painted_example(seed: int, cache: Path | None) -> Example:
     """Return the example of one painted scene."""
-    scene = paint_cluttered_scene(seed)
+    scene = paint_specimen_scene(seed) if seed in SPECIMEN_SEEDS else paint_cluttered_scene(seed)
     described = describe_once(cache, str(seed), partial(describe_scene, scene))
     is_true = _dilate(scene.is_line, MAX_TRUE_DISTANCE_PX)
     is_false = ~_dilate(scene.is_line | scene.is_unsure, MIN_FALSE_DISTANCE_PX)
@@ -114,7 +118,7 @@ def classify(classifier: dinov2.Classifier, described: Described) -> np.ndarray:
     """Return which pieces a classifier calls artefacts."""
     pieces, features, appearances = described
     log_odds = dinov2.predict_log_odds(classifier, features, appearances, pieces.lengths)
-    return log_odds > dinov2.CAUTION
+    return log_odds > dinov2.MIN_LOG_ODDS
 
 
 def print_unseen_scores(
@@ -162,7 +166,9 @@ def main() -> None:
         name: make_measured_example(options.folder, name, entry, options.cache)
         for name, entry in entries.items()
     }
-    painted = [make_painted_example(seed, options.cache) for seed in SEEDS]
+    painted = [
+        make_painted_example(seed, options.cache) for seed in (*CLUTTERED_SEEDS, *SPECIMEN_SEEDS)
+    ]
     classifier = fit_classifier(painted, list(measured.values()))
     stored = {
         "model": dinov2.MODEL,

@@ -49,8 +49,24 @@ def paint_cluttered_scene(seed: int) -> ClutteredScene:
     for number in rng.choice(len(painters), 2, p=np.divide(frequencies, sum(frequencies))):
         painters[number](canvas, contrast)
     _paint_dislocations(canvas, kind, contrast)
-    surroundings.paint_distractors(canvas)
+    return _finish_scene(canvas, contrast)
 
+
+def paint_specimen_scene(seed: int) -> ClutteredScene:
+    """Return the scene of a seed, which imitates a film, a wedge or an aged alloy, in turn."""
+    rng = np.random.default_rng(seed)
+    canvas = Canvas(SIDE_PX, rng, half_range=0.0)
+    contrast = rng.uniform(0.2, 0.6)
+    _paint_foil(canvas, contrast)
+    painters = (_paint_film, _paint_wedge, _paint_film, _paint_aged_alloy)
+    painters[seed % len(painters)](canvas, contrast)
+    return _finish_scene(canvas, contrast)
+
+
+def _finish_scene(canvas: Canvas, contrast: float) -> ClutteredScene:
+    """Add dirt and noise to the first view of a canvas."""
+    rng = canvas.rng
+    surroundings.paint_distractors(canvas)
     grain = ndimage.gaussian_filter(rng.standard_normal(canvas.x.shape), rng.uniform(0.3, 1.3))
     grain *= contrast * log_uniform(rng, 0.03, 0.25) / grain.std()
     return _with_masks(canvas.image[0] / np.median(canvas.image[0]) + grain, canvas.label[0])
@@ -75,7 +91,7 @@ def _paint_dislocations(canvas: Canvas, kind: str, contrast: float) -> None:
     angle = rng.uniform(0, np.pi)
     fwhm = rng.uniform(2.5, 7)
     if kind == "threading":
-        curves = _draw_threading_lines(rng)
+        curves = _draw_threading_lines(_choose_growth_angle(rng), rng)
     elif kind == "faint array":
         draw_group = (lines2d.array, lines2d.pile_up, lines2d.bundle)[rng.integers(3)]
         curves = [lines2d.resampled(curve) for curve in draw_group(SIDE_PX, angle, rng)]
@@ -84,15 +100,24 @@ def _paint_dislocations(canvas: Canvas, kind: str, contrast: float) -> None:
     else:
         angles = rng.uniform(0, np.pi, rng.integers(1, 4))
         curves = [curve for each in angles for curve in lines2d.line_group(SIDE_PX, each, rng)]
+    _paint_curves(canvas, curves, contrast, fwhm)
+
+
+def _paint_curves(canvas: Canvas, curves: list[np.ndarray], contrast: float, fwhm: float) -> None:
+    rng = canvas.rng
     style = replace(random_style(rng, dark_field=False), contrast=contrast, fwhm=fwhm)
     for number, curve in enumerate(curves[:MAX_LINES]):
         appearance = random_appearance(curve, style, rng)
         canvas.line(curve, appearance, number, MIN_VISIBLE_CONTRAST * contrast)
 
 
-def _draw_threading_lines(rng: np.random.Generator) -> list[np.ndarray]:
-    """Return long lines that follow the growth direction of a film, which is often upright."""
-    growth_angle = np.pi / 2 if rng.random() < 0.5 else rng.uniform(0, np.pi)
+def _choose_growth_angle(rng: np.random.Generator) -> float:
+    """Return the growth direction (rad) of a film, which figures often show upright."""
+    return np.pi / 2 if rng.random() < 0.5 else rng.uniform(0, np.pi)
+
+
+def _draw_threading_lines(growth_angle: float, rng: np.random.Generator) -> list[np.ndarray]:
+    """Return long lines that follow the growth direction of a film."""
     curves = []
     for _ in range(rng.integers(3, 13)):
         n_points = int(SIDE_PX * rng.uniform(0.4, 1.8))
@@ -168,6 +193,61 @@ def _paint_twins(canvas: Canvas, contrast: float) -> None:
 
 def _paint_any_boundary(canvas: Canvas, contrast: float) -> None:
     surroundings.paint_boundaries(canvas, 1)
+
+
+def _paint_film(canvas: Canvas, contrast: float) -> None:
+    """Paint the cross-section of a film: threading lines that end at a spotty interface."""
+    rng = canvas.rng
+    growth_angle = _choose_growth_angle(rng)
+    foil = canvas.image.copy()
+    curves = [*_draw_threading_lines(growth_angle, rng), *_draw_threading_lines(growth_angle, rng)]
+    _paint_curves(canvas, curves, contrast, fwhm=rng.uniform(2.2, 5.5))
+    beads = np.exp(rng.uniform(0, 0.5) * _random_field(canvas, 20, 70))
+    height = canvas.distance(growth_angle, rng.uniform(-0.45, -0.1) * canvas.side, 0)[0]
+    height *= rng.choice([-1, 1], p=[0.15, 0.85])
+    canvas.image = (foil * (canvas.image / foil) ** (beads * expit(height))).astype(np.float32)
+    canvas.label[:, height < 0] = 0
+
+    height += rng.uniform(0, 1.5) * _random_field(canvas, 15, 50)
+    sigma = log_uniform(rng, 1.2, 5)
+    spots = np.exp(rng.uniform(0.1, 0.9) * _random_field(canvas, 25, 80))
+    interface = rng.uniform(0.6, 2) * spots * np.exp(-0.5 * (height / sigma) ** 2)
+    substrate = rng.normal(0.2, 0.6) * expit(-height)
+    canvas.multiply(np.exp(contrast * (substrate - interface)))
+
+
+def _paint_wedge(canvas: Canvas, contrast: float) -> None:
+    """Paint dislocations across thickness fringes that wander and change their spacing."""
+    rng = canvas.rng
+    distance = canvas.distance(rng.uniform(0, np.pi), 0, 0)[0]
+    distance += rng.uniform(3, 25) * _random_field(canvas, 2, 4)
+    distance += rng.uniform(0, 2.5) * _random_field(canvas, 8, 20)
+    fringes = np.cos(np.pi * distance / log_uniform(rng, 5, 22)) ** 2
+    fringes **= rng.uniform(0.7, 2)
+    strength = np.exp(rng.uniform(0.2, 0.8) * _random_field(canvas, 1, 3))
+    speckle = np.exp(rng.uniform(0, 0.4) * _random_field(canvas, 50, 100))
+    canvas.multiply(np.exp(-contrast * rng.uniform(0.3, 1.3) * strength * speckle * fringes))
+    _paint_dislocations(canvas, rng.choice(["mixed", "threading"]), min(1.4 * contrast, 0.8))
+
+
+def _paint_aged_alloy(canvas: Canvas, contrast: float) -> None:
+    """Paint dislocations beside a cluster of dark plates on two habit planes, and voids."""
+    rng = canvas.rng
+    habit_angles = rng.uniform(0, np.pi) + np.array([0, rng.uniform(1, 2)])
+    cluster_centre = rng.uniform(0.2, 0.8, 2) * canvas.side
+    thickness = np.zeros(canvas.x.shape)
+    raggedness = rng.uniform(0.3, 1.5) * _random_field(canvas, 25, 60)
+    for _ in range(rng.integers(8, 45)):
+        x, y = rng.normal(cluster_centre, 0.17 * canvas.side)
+        offset = (canvas.x - x + 1j * (canvas.y - y)) * np.exp(1j * rng.choice(habit_angles))
+        half_width = log_uniform(rng, 1.5, 7)
+        half_length = half_width * rng.uniform(1, 4)
+        inside = np.minimum(half_length - np.abs(offset.real), half_width - np.abs(offset.imag))
+        thickness += rng.uniform(0.8, 2.5) * expit(1.5 * (inside + raggedness))
+    canvas.multiply(np.exp(-contrast * np.minimum(thickness, 3)))
+    if rng.random() < 0.4:
+        look_alikes.paint_voids(canvas, contrast)
+    _paint_dislocations(canvas, "mixed", contrast)
 
 
 # How often each kind of artefact is painted.

@@ -74,9 +74,9 @@ def score_lines(lines: Sequence[np.ndarray], labels: Labels) -> Score:
     lost_length = np.count_nonzero(distances > MAX_DISTANCE_PX)
     labelled_length = np.count_nonzero(is_reported & (verdicts != "unsure"))
     return Score(
-        false=false_length / max(sure_length, 1),
-        kept=1 - lost_length / max(len(true_points), 1),
-        wrong=(false_length + lost_length) / max(labelled_length, 1),
+        false=float(false_length / max(sure_length, 1)),
+        kept=float(1 - lost_length / max(len(true_points), 1)),
+        wrong=float((false_length + lost_length) / max(labelled_length, 1)),
     )
 
 

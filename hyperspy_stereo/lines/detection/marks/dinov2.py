@@ -29,8 +29,9 @@ N_LAYERS = 9  # of the model's 12, after which the tokens are read
 N_FEATURES, PATCH_PX = 384, 14
 BLACK_AND_WHITE_PERCENTILES = (0.5, 99.5)
 PHOTOGRAPH_MEAN, PHOTOGRAPH_STD = 0.45, 0.225  # of grey values from 0 to 1, as in ImageNet
-AVERAGING_SHARPNESS = 8.0
-CAUTION = 0.5  # log odds that a piece must exceed to be an artefact
+AVERAGING_SHARPNESS = 6.0
+# Cautious: -0.5 leaves the least wrong length on average, but costs single images many true lines.
+MIN_LOG_ODDS = 0.0
 PIECES_PER_BLOCK = 256  # that are compared with all pieces at once
 _LOADING = threading.Lock()  # images are read in threads, and share one model
 
@@ -79,7 +80,7 @@ def find_artefact_pieces(
         features = pool_tokens(view, counted, scale, model, device)
         appearances = describe_pieces(view, counted, scale, device)
         log_odds = predict_log_odds(load_classifier(), features, appearances, counted.lengths)
-        is_artefact[pieces.doubts < 0] = log_odds > CAUTION
+        is_artefact[pieces.doubts < 0] = log_odds > MIN_LOG_ODDS
     return is_artefact
 
 
