@@ -80,6 +80,7 @@ SUBJECTS = {
         "oversampling",
         "camera-frame",
         "areas",
+        "marks",
         "lettering",
         "lettering-training",
         "adapting",

@@ -138,8 +138,10 @@ def contains_scan(path: Path) -> bool:
 
 
 LINES = FileKind("saved lines", _of_format("hyperspy_stereo dislocation network"))
+PROJECTED_LINES = FileKind("the lines of an image", _of_format("hyperspy_stereo projected lines"))
 EXPORTED_LINES = FileKind("lines that this package exported", _with_marks("hyperspy_stereo"))
 PARTICLES = FileKind("saved particles", _of_format("hyperspy_stereo particle cloud"))
+EDITS = FileKind("corrections", _with_marks('"format": "hyperspy_stereo edits"'))
 DISTRIBUTION = FileKind("a saved g(r)", _with_marks("# r in ", "correction: "))
 SCORE_WEIGHTS = FileKind("weights of a score", _with_marks('"families"', '"weights"'))
 TRAINING_CONFIG = FileKind("the configuration of a training", _is_configuration)

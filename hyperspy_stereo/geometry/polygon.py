@@ -1,8 +1,13 @@
-"""Polygons on a grid of pixels."""
+"""Polygons and ellipses on a grid of pixels."""
 
 from __future__ import annotations
 
 import numpy as np
+
+MIN_AREA_PX = 1.0
+MIN_CROSSING = 1e-6  # px⁴; a smaller product of two sides is rounding at a shared corner
+MAX_RIM_POSITION = 0.95  # along a semi-axis; nearer to its end, a point does not tell the width
+N_ELLIPSE_POINTS = 65
 
 
 def fill_polygon(vertices: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
@@ -18,3 +23,39 @@ def fill_polygon(vertices: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
             crossings = x0 + (rows - y0) * (x1 - x0) / (y1 - y0)
             is_crossed[rows, np.ceil(crossings.clip(0, width)).astype(int)] ^= True
     return np.logical_xor.accumulate(is_crossed[:, :width], axis=1)
+
+
+def check_polygon(vertices: np.ndarray) -> np.ndarray:
+    """Return the vertices (n, 2) of a simple polygon without repeats, and refuse any other."""
+    vertices = vertices[(vertices != np.roll(vertices, 1, axis=0)).any(axis=1)]
+    if len(vertices) < 3:
+        raise ValueError(
+            f"A polygon needs three or more different vertices, and this one has {len(vertices)}."
+        )
+    corners = vertices @ (1, 1j)
+    edges = np.roll(corners, -1) - corners
+    # On which side of each edge each corner lies; two edges cross if each parts the other's ends.
+    sides = (edges.conj()[:, None] * (corners - corners[:, None])).imag
+    is_parted = sides * np.roll(sides, -1, axis=1) < -MIN_CROSSING
+    if (is_parted & is_parted.T).any():
+        raise ValueError(
+            "The outline of this polygon crosses itself, so nothing was changed. Give its vertices "
+            "in their order around the area."
+        )
+    if abs((corners.conj() * edges).imag.sum()) / 2 < MIN_AREA_PX:
+        raise ValueError("This polygon has no area, as its vertices lie on one line.")
+    return vertices
+
+
+def outline_ellipse(start: np.ndarray, end: np.ndarray, rim: np.ndarray) -> np.ndarray:
+    """Return the closed outline (n, 2) of an ellipse, by the ends of an axis and a point on it."""
+    centre, axis = (start + end) / 2, (end - start) / 2
+    across = axis[::-1] * (-1, 1)
+    along, aside = np.array([axis, across]) @ (rim - centre) / max(axis @ axis, 1e-12)
+    if abs(along) > MAX_RIM_POSITION or aside == 0:
+        raise ValueError(
+            "A loop takes both ends of its long axis, and then a point on its rim between them."
+        )
+    angles = np.linspace(0, 2 * np.pi, N_ELLIPSE_POINTS)
+    minor = across * abs(aside) / np.sqrt(1 - along**2)
+    return centre + np.outer(np.cos(angles), axis) + np.outer(np.sin(angles), minor)

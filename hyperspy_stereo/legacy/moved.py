@@ -211,6 +211,7 @@ RELOCATED = {
     "light_field": "engines.light_field",
     "lines.boundary_lines": "engines.matching.boundary_lines",
     "lines.matching": "engines.matching",
+    "lines.projected": "signals.results.projected",
     "lines.reconstruction": "engines.matching.reconstruction",
     "multiview": "engines.multiview",
     "particles.cloud": "signals.results.cloud",

@@ -19,6 +19,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
+from hyperspy_stereo.records.provenance import stereo_entry
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
@@ -119,7 +120,8 @@ def _density_with_errors(
         return np.nan, np.nan, np.nan
     whole = continued_lines(network.lines, fitted_pixel_size(network))
     counted = point_lengths(network.points, network.line_index) * counted_points(network)
-    counted[lacks_depth(network)] *= LENGTH_PER_PROJECTED
+    has_parallax = stereo_entry(network, "Reconstruction", "has_parallax", default=True)
+    counted[lacks_depth(network) | (not has_parallax)] *= LENGTH_PER_PROJECTED
     if is_chosen is not None:
         counted *= is_chosen[network.line_index]
     lengths = np.bincount(whole[network.line_index], counted)

@@ -7,9 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from hyperspy.signals import LazySignal2D
+from hyperspy.signals import BaseSignal, LazySignal2D
 
-from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
@@ -25,10 +24,10 @@ from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_v
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
 from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
+from hyperspy_stereo.signals.steps.lines.calibration import choose_calibration
 from hyperspy_stereo.signals.steps.lines.decisions import stack_decisions, write_decisions
-from hyperspy_stereo.signals.steps.lines.measuring import (
+from hyperspy_stereo.signals.steps.lines.view_lines import (
     check_probabilities,
-    lines_of_view,
     measure_foil_fraction,
 )
 from hyperspy_stereo.signals.steps.overview import describe_scan
@@ -38,15 +37,19 @@ from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.lines.projected import ProjectedLines
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
     from hyperspy_stereo.signals.results.topology import (
         ConditionRanking,
         NetworkTopology,
         TopologyScore,
     )
+    from hyperspy_stereo.signals.steps.lines.measuring import Measurement
     from hyperspy_stereo.topology.score import ScoreSettings
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
+    from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
+
+MASK_OF_BYTES = 255  # the value of the lines in a mask that is saved as a picture
 
 
 class DislocationMap(ViewStack):
@@ -93,8 +96,9 @@ class DislocationMap(ViewStack):
         Parameters
         ----------
         masks : array_like of shape (V, H, W)
-            True, or above 0.5, on lines; one mask for each view of `pair`.
-        pair : StereoPair
+            True, or above 0.5, on lines; one mask for each view of `pair`. A mask of 0 and 255, as
+            Fiji saves it, is taken too, and so is a mask (H, W) for one image.
+        pair : StereoPair or Micrograph
             The views: their images, incidences and calibration are taken over.
 
         Raises
@@ -113,15 +117,18 @@ class DislocationMap(ViewStack):
         >>> DislocationMap.from_masks(masks, pair).mask().sum()
         np.int64(240)
         """
+        pair = pair._as_views() if hasattr(pair, "_as_views") else pair
         if not isinstance(pair, ViewStack):
             raise TypeError(
-                f"pair must be a StereoPair, got {type(pair).__name__}: make one by "
-                "StereoPair.from_images(left, right, stereo_angle=...)."
+                f"pair must be a StereoPair or a Micrograph, got {type(pair).__name__}: make one "
+                "by StereoPair.from_images(left, right, stereo_angle=...)."
             )
         pair._check_images(1)
         log = WarningLog()
-        array = np.asarray(masks)
-        check_probabilities(array)
+        array = np.asarray(masks.data if isinstance(masks, BaseSignal) else masks)
+        if array.dtype.kind in "uif" and np.isin(array, (0, MASK_OF_BYTES)).all():
+            array = array > 0
+        array = check_probabilities(array[None] if array.ndim == 2 == pair.data.ndim else array)
         expected = tuple(pair._views_array().shape)
         if array.shape != expected:
             raise ValueError(
@@ -310,10 +317,12 @@ class DislocationMap(ViewStack):
         )
         lines = DislocationNetwork._of(matched)
         warn_if_matched_flat(maps, lines)
+        is_one_image = views.images is not None and (views.images == views.images[0]).all()
         lines.foil_fraction = measure_foil_fraction(maps)
         return lines, {
             "disparity_range": disparity_range,
             "refine": refine,
+            **({"has_parallax": False} if is_one_image else {}),
             "engine": "matcher" if tracer is None else "tracer",
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
@@ -326,6 +335,8 @@ class DislocationMap(ViewStack):
         thickness_error: float = 0.0,
         view: int = 0,
         roi: Any = None,
+        pixel_size: float | None = None,
+        units: str | None = None,
     ) -> ProjectedLines:
         """Return the lines of one image in its plane, with their length and density.
 
@@ -339,13 +350,16 @@ class DislocationMap(ViewStack):
         roi : RectangularROI, CircleROI, PolygonROI or mask, optional
             The part of the image to measure, in its unit. Where a map is NaN, as outside a ROI that
             was applied to it, it is not measured either.
+        pixel_size, units : float and str, optional
+            The size of a pixel, in nm by default, in place of that of the axes. The thickness is
+            then in this unit too, whereas a `roi` stays in that of the axes.
 
         Returns
         -------
         ProjectedLines
-            With `total_length`, `density` and `density_error`. The density assumes that lines run
-            in all directions alike, and misses those that this reflection does not show. Vacuum,
-            opaque parts, margins and lettering do not count as area. `removed_lines` and
+            With `density`, `density_error`, a figure and a report. The density assumes that lines
+            run in all directions alike, and misses those that this reflection does not show.
+            Vacuum, opaque parts, margins and lettering do not count as area. `removed_lines` and
             `removed_length` are what the detection has taken for fringes, traces or boundaries.
 
         Examples
@@ -355,31 +369,35 @@ class DislocationMap(ViewStack):
         >>> round(DislocationMap(mask).measure().total_length / 10)
         6
         """
-        from hyperspy_stereo.lines.projected import ProjectedLines
+        measurement = self._measurement(thickness, thickness_error, view, roi, pixel_size, units)
+        measurement.check_result()
+        return measurement.measure(measurement.start)
+
+    def _measurement(
+        self,
+        thickness: float | None = None,
+        thickness_error: float = 0.0,
+        view: int = 0,
+        roi: Any = None,
+        pixel_size: float | None = None,
+        units: str | None = None,
+    ) -> Measurement:
+        from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 
         self._check_images(1)
-        view, (pixel_size, units) = self._check_view(view), self._image_axes()
-        foil = np.nan, np.nan
-        if thickness is not None:
-            foil = check_thickness(thickness, thickness_error, units)
-        result = lines_of_view(in_memory(self) if self._lazy else self, view, roi)
-        if result.decisions.area_fraction == 0:
-            raise ValueError(
-                "This image has no valid area: it is NaN, blank or outside the roi everywhere. "
-                "plot_overlay() shows the excluded area in green."
-            )
-        pieces = result.pieces
-        lines, removed_lines = (
-            [pixel_size * pieces.join(run) for run in pieces.group(is_chosen)]
-            for is_chosen in (pieces.doubts < 0, pieces.doubts > 0)
-        )
-        area = result.decisions.area_fraction * result.line.size * pixel_size**2
-        return ProjectedLines(lines, area, *foil, units, removed_lines)
+        view, calibration = self._check_view(view), choose_calibration(self, pixel_size, units)
+        maps = compute_map(self, None) if is_deferred(self) else self
+        maps = in_memory(maps) if maps._lazy else maps
+        return Measurement(maps, view, roi, thickness, thickness_error, calibration)
 
-    def edit(self, path: str | Path | None = None, **settings: Any) -> LineEditor:
-        """Correct the lines by hand: delete, draw, join and cut them with the mouse.
+    def edit(
+        self, path: str | Path | None = None, **settings: Any
+    ) -> LineEditor | MicrographEditor:
+        """Correct the lines by hand with the mouse: those of one image, or of a pair in 3D.
 
-        Put it at the end of a cell. Each correction is fitted to the views at once.
+        Put it at the end of a cell. In one image, a mark on a false or a true line spreads to all
+        that look like it, and polygons choose the area. In a pair, each correction is fitted to the
+        views at once.
 
         Parameters
         ----------
@@ -387,12 +405,12 @@ class DislocationMap(ViewStack):
             A ``.json`` file to which each correction is written as it is made. Those that it
             contains already are repeated first.
         **settings
-            Of :meth:`reconstruct`, whose lines are corrected.
+            Of :meth:`measure` for one image, and else of :meth:`reconstruct`.
 
         Returns
         -------
-        LineEditor
-            ``lines`` is the corrected network, ``maps`` the same as a map, and ``code`` repeats
+        MicrographEditor for one image, and else LineEditor
+            ``lines`` is the corrected result, ``maps`` the same as a map, and ``code`` repeats
             the corrections in a script.
 
         Raises
@@ -408,6 +426,7 @@ class DislocationMap(ViewStack):
         ['editor = maps.edit()', 'editor.delete((120, 170))']
         """
         from hyperspy_stereo.widgets.line_editor import line_editor
+        from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
 
         maps = compute_map(self, None) if is_deferred(self) else self
         maps = in_memory(maps) if maps._lazy else maps
@@ -418,9 +437,13 @@ class DislocationMap(ViewStack):
                 "detect_dislocations(), or correct a network by lines.edit(pair)."
             )
         given = ", ".join(f"{name}={value!r}" for name, value in settings.items())
+        maker = f"{variable_name(self, 'maps')}.edit({given})"
+        if self.n_views == 1:
+            measurement = maps._measurement(**settings)
+            measurement.check_result()
+            return MicrographEditor(measurement, maker, path)
         pair = maps._deepcopy_with_new_data(images.reshape(maps.data.shape))
-        name = variable_name(self, "maps")
-        return line_editor(maps.reconstruct(**settings), pair, f"{name}.edit({given})", path)
+        return line_editor(maps.reconstruct(**settings), pair, maker, path)
 
     def topology_score(
         self,
@@ -496,14 +519,23 @@ class DislocationMap(ViewStack):
         return score_against_masks(self, ground_truth, weights, settings)
 
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
-        """Show one view with its detected lines and boundaries on top; returns the axes.
+        """Show one view with its detected lines on top; returns the axes.
 
-        Lines that were removed as artefacts are purple, and the excluded area is green.
-        `kwargs` are passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
+        Lines are orange, those that were removed as artefacts purple, and the excluded area is
+        green. A single image shows what its density counts, as ``measure().plot()`` does. Other
+        views show the probabilities, with that of boundaries in blue, and so does a single image
+        with further `kwargs` of :func:`hyperspy_stereo.plotting.overlay.plot_detection` than `ax`.
+        `figsize` is that of a new figure.
         """
         from hyperspy_stereo.plotting.overlay import plot_detection
+        from hyperspy_stereo.plotting.style import chart_axes
 
         view = self._check_view(view)
+        if (figsize := kwargs.pop("figsize", None)) is not None:
+            kwargs["ax"] = chart_axes(kwargs.get("ax"), *figsize)
+        if self.n_views == 1 and kwargs.keys() <= {"ax"}:
+            measurement = self._measurement()
+            return measurement.measure(measurement.start).plot(**kwargs)
         shown = self.inav[view] if self.axes_manager.navigation_dimension else self
         if self._lazy:
             shown = in_memory(shown)

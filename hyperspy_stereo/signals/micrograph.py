@@ -12,6 +12,7 @@ from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import has_channels, without_channels, without_colour
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
+from hyperspy_stereo.signals.steps.lines.calibration import check_pixel_size
 from hyperspy_stereo.signals.steps.regions import texture_regions
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 from hyperspy_stereo.signals.view_stack import RECORDED
@@ -28,7 +29,7 @@ class Micrograph(SafeSaving, Signal2D):
 
     Its methods are those of :class:`~hyperspy_stereo.StereoPair`. One view gives no depth, so call
     ``measure()`` on their maps where a pair's would be reconstructed, or ``link()`` for a time
-    series.
+    series. ``Micrograph(array, pixel_size=1.5)`` gives an array its scale, in nm or in ``units``.
 
     Examples
     --------
@@ -47,6 +48,7 @@ class Micrograph(SafeSaving, Signal2D):
     ]
 
     def __init__(self, *args: Any, **kwds: Any) -> None:
+        pixel_size, units = kwds.pop("pixel_size", None), kwds.pop("units", None)
         if args and isinstance(args[0], BaseSignal):  # with its calibration and metadata
             kwds = {**args[0]._to_dictionary(add_learning_results=False), **kwds}
             args = (kwds.pop("data"), *args[1:])
@@ -54,6 +56,9 @@ class Micrograph(SafeSaving, Signal2D):
             args = (without_channels(args[0], "The array"), *args[1:])
         super().__init__(*args, **kwds)
         restore_pixel_sizes(self)
+        if pixel_size is not None:
+            size, name = check_pixel_size(pixel_size, units)
+            self.axes_manager.signal_axes.set(scale=size, units=name)
 
     def detect_particles(
         self,

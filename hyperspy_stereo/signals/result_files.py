@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import whole_file
 
 SUFFIXES = (".csv", ".vtp", ".npz", ".xyz", ".ca", ".data", ".json", ".safetensors", ".html")
@@ -18,6 +19,7 @@ def load_result_file(path: Path) -> Any:
     from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
     from hyperspy_stereo.signals.results.cloud import ParticleCloud
     from hyperspy_stereo.signals.results.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
 
     suffix = path.suffix.lower()
     if suffix == ".html":
@@ -34,6 +36,8 @@ def load_result_file(path: Path) -> Any:
         from hyperspy_stereo.topology.weights import load_weights
 
         return load_weights(path)
+    if kinds.PROJECTED_LINES.is_in(path):
+        return ProjectedLines.load(path)
     description = _description(path)
     if suffix == ".xyz" or cloud_files.FORMAT in description:
         return ParticleCloud.load(path)

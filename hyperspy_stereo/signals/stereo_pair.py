@@ -25,6 +25,7 @@ from hyperspy_stereo.signals.steps.few_views import segment_geometry, segment_la
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source
+from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, choose_calibration
 from hyperspy_stereo.signals.steps.segments import with_same_contrast
 from hyperspy_stereo.signals.steps.settings.microscope import check_defocus_sign
 from hyperspy_stereo.signals.steps.showing.cards import show_views
@@ -415,12 +416,14 @@ class StereoPair(ViewStack):
             traces pile-ups, and removes slip traces, fringes, curtains and particles;
             ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which otherwise
             follows from ``mode``, such as "BF-TEM", from the file, or from each image; ``scales``,
-            ``device``.
+            ``device``; ``artefacts="dinov2"``, or the folder of that model, removes the lines that
+            a classifier on its features takes for boundaries, fringes or particles.
             "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
             Both: ``roi``, a RectangularROI, CircleROI or PolygonROI in the unit of the images, or a
             mask, chooses the part of each view whose lines are wanted; ``holes=False`` keeps even
-            areas that would be excluded as vacuum or as opaque.
+            areas that would be excluded as vacuum or as opaque; ``pixel_size`` in nm, or in
+            ``units``, calibrates the map.
 
         Returns
         -------
@@ -472,11 +475,16 @@ class StereoPair(ViewStack):
             series: Any = MapSeries(self, each)
             return series
         self._check_images(1)
+        pixel_size, units = settings.pop("pixel_size", None), settings.pop("units", None)
+        is_calibrated_anew = pixel_size is not None or units is not None
+        calibration = choose_calibration(self, pixel_size, units) if is_calibrated_anew else None
         ancestry.check_files(self)
         ancestry.warn_of_new_calibration(self)
         with checks.clock("Detecting the lines", show_progressbar):
             views = segment_geometry.check_for_lines(self)
             maps: Any = views._specialised()._detect_lines(method, settings, show_progressbar)
+        if calibration is not None:
+            calibrate_map(maps, *calibration)
         return log.recorded_in(maps, "detect_dislocations")
 
     def _detect_lines(

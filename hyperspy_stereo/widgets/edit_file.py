@@ -24,9 +24,9 @@ from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
-# images and no results of their fits, 6 no verdicts, 7 no lines without depths, and 8 no lines
-# that are set aside.
-VERSION = 9
+# images and no results of their fits, 6 no verdicts, 7 no lines without depths, 8 no lines
+# that are set aside, and 9 no corrections of a single micrograph.
+VERSION = 10
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 
@@ -97,7 +97,7 @@ class Corrections:
 
 
 class EditFile:
-    """The corrections of one `source`, a "pair" or a "scan". A file of anything else is refused."""
+    """The corrections of one `source`, such as a "pair" or a "scan"; other files are refused."""
 
     def __init__(self, path: str | Path, source: str) -> None:
         self.source = source

@@ -2,49 +2,24 @@
 
 from __future__ import annotations
 
-import base64
 import warnings
-from collections.abc import Callable, Mapping, Sequence
-from html import escape
-from threading import RLock
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
-import ipywidgets as widgets
 import numpy as np
-from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.records.warning_classes import (
     AlignmentWarning,
-    CalibrationWarning,
-    ImageQualityWarning,
     WarningLog,
 )
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.canvas import Latest
-from hyperspy_stereo.widgets.cell_output import (
-    AGAIN,
-    COPY,
-    PICTURE,
-    LastingPanel,
-    in_red,
-    running_cell,
-)
+from hyperspy_stereo.widgets.correction_panel import CorrectionPanel, Tool
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.stored_lines import are_same_lines
-from hyperspy_stereo.widgets.view3d import rigid
 
 AnyEditor = TypeVar("AnyEditor", bound="Editor")
-COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
-SHOWN_WARNINGS = (ImageQualityWarning, CalibrationWarning)
-
-
-class Tool(NamedTuple):
-    """How a correction is made with the mouse, and how many positions it takes."""
-
-    hint: str
-    n_positions: int
 
 
 class Step(NamedTuple):
@@ -56,13 +31,13 @@ class Step(NamedTuple):
     by_hand_before: DislocationNetwork
 
 
-class Editor(LastingPanel):
+class Editor(CorrectionPanel):
     """Base of the panels that correct lines. Each of its `_tools` is a method of that name."""
 
     _tools: ClassVar[Mapping[str, Tool]]
-    _status: Any  # the line of text below the widgets
 
     def __init__(self, lines: DislocationNetwork, maker: str, scan_index: int = 0) -> None:
+        super().__init__()
         self.lines = lines
         self._scan_index = scan_index  # within a series, of the scan that positions are in
         self._maker = maker
@@ -70,7 +45,6 @@ class Editor(LastingPanel):
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
         self._made: list[Step] = []  # the edits that this editor has carried out itself
         self._undone: list[tuple[Step, DislocationNetwork]] = []  # each with the lines after it
-        self._outcome = ""  # of the last call, for the status line
         self._start = lines
         # The refinements of one scan are not stored but repeated, so that they follow the crystal.
         self._corrected_by_hand = lines
@@ -79,9 +53,6 @@ class Editor(LastingPanel):
         self._why_final = ""
         self._needs_file = False  # whether the edits would give other lines without it
         self._file: EditFile | None = None
-        self._copies: list[DisplayHandle] = []
-        self._later = Latest()
-        self._in_use = RLock()  # JupyterLab may deliver a click while another is at work
 
     def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
         """Go on with the corrections of a file, which may not be of the `given` lines."""
@@ -246,62 +217,8 @@ class Editor(LastingPanel):
         """Return the calls that lead from the given lines to the present ones."""
         return self.history
 
-    def _refresh(self) -> None:
-        """Draw the lines as they are now."""
-        raise NotImplementedError
-
-    def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
-        """Apply a correction; errors go to the status line, where the user sees them."""
-        self._outcome = ""
-        try:
-            with self._in_use, warnings.catch_warnings(record=True) as caught:
-                for category in SHOWN_WARNINGS:
-                    warnings.simplefilter("always", category)
-                correct(*positions)
-        except (ValueError, OSError) as error:
-            self._refresh()
-            self._status.value = in_red(error)
-        else:
-            # The last warning comes first, as it judges the finished result.
-            shown = [each.message for each in caught[::-1] if each.category in SHOWN_WARNINGS]
-            doubts = list(dict.fromkeys(map(in_red, shown)))
-            if len(doubts) > 1:
-                doubts.insert(0, f"<b>{len(doubts)} warnings:</b>")
-            state = f"{self.lines.n_lines} lines. {escape(self._outcome)}"
-            self._status.value = " ".join([*doubts, state])
-
-    def _history_buttons(self, width: int) -> list[widgets.Button]:
-        """Return the buttons for undo and redo; their width is in px."""
-        buttons = []
-        for name, action in (("undo", self.undo), ("redo", self.redo)):
-            buttons.append(widgets.Button(description=name.capitalize(), icon=name))
-            buttons[-1].layout = rigid(width)
-            buttons[-1].on_click(lambda _, action=action: self._try(action))
-        return buttons
-
-    def show(self) -> None:
-        """Show the editor, and a copy for the saved notebook that follows the corrections."""
-        self._shown_in = running_cell()
-        self._copies.append(display(self._copy(), raw=True, display_id=True))
-        display(self.widget._repr_mimebundle_() | {"text/plain": repr(self)}, raw=True)
-
-    def _copy(self) -> dict[str, str]:
-        picture = base64.b64encode(self._picture() or b"").decode("ascii")
-        content = PICTURE.format(title=escape(repr(self)), picture=picture)
-        if self._file is None and self._edits:
-            content += f"<p>This code repeats the corrections:</p><pre>{escape(self.code)}</pre>"
-        else:
-            content += AGAIN
-        return {"text/html": COPY.format(figure="panel", content=content), "text/plain": ""}
-
-    def _update_copies_later(self) -> None:
-        if self._copies:
-            self._later.after_pause(self._update_copies, COPY_PAUSE_SECONDS)
-
-    def _update_copies(self) -> None:
-        copy = self._copy()
-        for handle in filter(None, self._copies):
-            handle.update(copy, raw=True)
+    def _describe_state(self) -> str:
+        return f"{self.lines.n_lines} lines. {self._outcome}"
 
     def __repr__(self) -> str:
         name = type(self).__name__

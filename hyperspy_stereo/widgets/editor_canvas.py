@@ -20,30 +20,13 @@ MIN_FIELD_PX = 24.0
 DRAG_PX = 4.0  # on the screen: a press that moves farther pans, and is no click
 
 
-class EditorCanvas:
-    """Shows one of two `images` with lines on it, and reports clicks in px of the image."""
+class ZoomCanvas:
+    """Axes with an image and its scale `bar`, which zoom, pan, and report clicks in its px."""
 
-    def __init__(
-        self, images: np.ndarray, pixel_size: float, units: str, inches: float = WIDTH_INCH
-    ) -> None:
-        self._images, self._calibration = images, (pixel_size, units)
-        height, width = images.shape[1:]
-        self.figure = new_figure(inches, float(np.clip(inches * height / width, 1.5, 6.5)))
-        self.ax = show_image(self.figure.add_axes((0, 0, 1, 1)), images[0])
-        self._whole = np.array([self.ax.get_xlim(), self.ax.get_ylim()])
-        self._bar = scale_bar(self.ax, (height, width), pixel_size, units)
-        self.ax.set_autoscale_on(False)
-        style: dict[str, Any] = {"capstyle": "round", "alpha": 0.9, "lw": 1.4}
-        self._lines = LineCollection([], color=OKABE_ITO["orange"], **style)
-        self._boundaries = LineCollection([], color=OKABE_ITO["sky"], **style)
-        for collection in (self._lines, self._boundaries):
-            self.ax.add_collection(collection, autolim=False)
-        (self.highlight,) = self.ax.plot(
-            [], [], "o-", color=OKABE_ITO["yellow"], lw=2.4, mec="black"
-        )
-        (self._marks,) = self.ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
-        self._paths: list[np.ndarray] = []
-        self._hovered: int | None = None
+    def __init__(self, ax: Any, bar: Any, pixel_size: float, units: str) -> None:
+        self.ax, self.figure = ax, ax.figure
+        self._bar, self._calibration = bar, (pixel_size, units)
+        self._whole = np.array([ax.get_xlim(), ax.get_ylim()])
         self._press: Any = None
         self._is_live = self._is_dragging = False
         self._latest = Latest()
@@ -67,20 +50,6 @@ class EditorCanvas:
             canvas: Any = self.figure.canvas
             canvas.layout.width = f"{self.figure.get_figwidth() * PX_PER_INCH:.0f}px"
         self._redraw()
-
-    def show(self, lines: list[np.ndarray], boundaries: list[np.ndarray], clicks: list) -> None:
-        """Draw lines and boundaries (n, 2), and the clicks that wait for another."""
-        self._paths, self._hovered = lines, None
-        self._lines.set_segments(lines)
-        self._boundaries.set_segments(boundaries)
-        self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
-        self.highlight.set_data([], [])
-        self._redraw()
-
-    def show_view(self, view: int) -> None:
-        """Show the left (0) or the right (1) image, at the same zoom."""
-        image = self._images[view]
-        self.ax.images[0].set_data(np.where(np.isfinite(image), stretch(image), 1.0))
 
     def zoom(self, factor: float, at: tuple[float, float] | None = None) -> None:
         """Enlarge by a factor about a position, by default the middle."""
@@ -126,6 +95,48 @@ class EditorCanvas:
         if self._is_dragging:
             shift = np.array([[self._press.xdata - event.xdata], [self._press.ydata - event.ydata]])
             self._set_limits(np.array([self.ax.get_xlim(), self.ax.get_ylim()]) + shift)
+
+    def _hover(self, position: np.ndarray) -> None:
+        """Respond to the mouse at a position, while no button is pressed."""
+
+
+class EditorCanvas(ZoomCanvas):
+    """Shows one of two `images` with lines on it, and marks the line under the mouse."""
+
+    def __init__(
+        self, images: np.ndarray, pixel_size: float, units: str, inches: float = WIDTH_INCH
+    ) -> None:
+        self._images = images
+        height, width = images.shape[1:]
+        figure = new_figure(inches, float(np.clip(inches * height / width, 1.5, 6.5)))
+        ax = show_image(figure.add_axes((0, 0, 1, 1)), images[0])
+        super().__init__(ax, scale_bar(ax, (height, width), pixel_size, units), pixel_size, units)
+        self.ax.set_autoscale_on(False)
+        style: dict[str, Any] = {"capstyle": "round", "alpha": 0.9, "lw": 1.4}
+        self._lines = LineCollection([], color=OKABE_ITO["orange"], **style)
+        self._boundaries = LineCollection([], color=OKABE_ITO["sky"], **style)
+        for collection in (self._lines, self._boundaries):
+            self.ax.add_collection(collection, autolim=False)
+        (self.highlight,) = self.ax.plot(
+            [], [], "o-", color=OKABE_ITO["yellow"], lw=2.4, mec="black"
+        )
+        (self._marks,) = self.ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
+        self._paths: list[np.ndarray] = []
+        self._hovered: int | None = None
+
+    def show(self, lines: list[np.ndarray], boundaries: list[np.ndarray], clicks: list) -> None:
+        """Draw lines and boundaries (n, 2), and the clicks that wait for another."""
+        self._paths, self._hovered = lines, None
+        self._lines.set_segments(lines)
+        self._boundaries.set_segments(boundaries)
+        self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
+        self.highlight.set_data([], [])
+        self._redraw()
+
+    def show_view(self, view: int) -> None:
+        """Show the left (0) or the right (1) image, at the same zoom."""
+        image = self._images[view]
+        self.ax.images[0].set_data(np.where(np.isfinite(image), stretch(image), 1.0))
 
     def _hover(self, position: np.ndarray) -> None:
         distances = [np.hypot(*(path - position).T).min() for path in self._paths]

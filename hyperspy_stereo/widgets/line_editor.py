@@ -24,8 +24,9 @@ from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.cell_output import (
     in_red,
 )
+from hyperspy_stereo.widgets.correction_panel import Tool
 from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
-from hyperspy_stereo.widgets.editor import Editor, Tool
+from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
 if TYPE_CHECKING:

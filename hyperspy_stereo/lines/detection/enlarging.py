@@ -25,8 +25,8 @@ def enlarge_lines(line: np.ndarray, shape: tuple[int, int], threshold: float) ->
     is_line = line > threshold
     faint = np.where(ndimage.maximum_filter(is_line, 3), 0, line)
     candidates = trace_centre_lines(line > min(LIMITS.faintest, threshold))
-    _draw_lines(enlarged, candidates, line, np.minimum(line, threshold) * (faint > 0))
-    _draw_lines(enlarged, trace_centre_lines(is_line), line, ndimage.maximum_filter(line, 3))
+    _redraw(enlarged, candidates, line, np.minimum(line, threshold) * (faint > 0))
+    _redraw(enlarged, trace_centre_lines(is_line), line, ndimage.maximum_filter(line, 3))
     return enlarged
 
 
@@ -36,11 +36,28 @@ def enlarge_labels(labels: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
     if labels.any():
         is_line = labels > 0
         values = ndimage.maximum_filter(labels, 3)
-        _draw_lines(enlarged, trace_centre_lines(is_line), is_line.astype(np.float32), values)
+        _redraw(enlarged, trace_centre_lines(is_line), is_line.astype(np.float32), values)
     return enlarged
 
 
-def _draw_lines(
+def draw_lines(lines: list[np.ndarray], shape: tuple[int, ...]) -> np.ndarray:
+    """Return a map that is 1 within 3 px wide lines (n, 2), and 0 elsewhere."""
+    canvas = np.zeros(shape, np.float32)
+    if lines:
+        _stamp(canvas, np.vstack([evenly(line, DRAWING_STEP_PX) for line in lines]), 1.0)
+    return canvas
+
+
+def _stamp(canvas: np.ndarray, points: np.ndarray, values: np.ndarray | float) -> None:
+    """Raise the 3 x 3 px around some points (n, 2) to their values."""
+    columns, rows = np.rint(points).astype(int).T
+    for down, right in np.ndindex(3, 3):
+        y = (rows + down - 1).clip(0, canvas.shape[0] - 1)
+        x = (columns + right - 1).clip(0, canvas.shape[1] - 1)
+        np.maximum.at(canvas, (y, x), values)
+
+
+def _redraw(
     canvas: np.ndarray, lines: list[np.ndarray], probability: np.ndarray, values: np.ndarray
 ) -> None:
     """Draw the lines of a coarse map along the crests of its `probability`, with its `values`."""
@@ -51,11 +68,7 @@ def _draw_lines(
     lines = [np.hstack([line, _move_to_crest(line, probability)]) for line in lines]
     points = np.vstack([evenly(line, step) for line in lines])
     along = nearest_values(values, points[:, :2])
-    columns, rows = np.rint((points[:, 2:] + 0.5) * factors - 0.5).astype(int).T
-    for down, right in np.ndindex(3, 3):
-        y = (rows + down - 1).clip(0, canvas.shape[0] - 1)
-        x = (columns + right - 1).clip(0, canvas.shape[1] - 1)
-        np.maximum.at(canvas, (y, x), along)
+    _stamp(canvas, (points[:, 2:] + 0.5) * factors - 0.5, along)
 
 
 def _move_to_crest(line: np.ndarray, probability: np.ndarray) -> np.ndarray:

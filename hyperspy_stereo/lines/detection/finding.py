@@ -27,10 +27,12 @@ from hyperspy_stereo.lines.detection.area.valid_area import (
     find_excluded_area,
     with_rim,
 )
-from hyperspy_stereo.lines.detection.causes import Cause
+from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.detector import Detector, Weights, load_detector
 from hyperspy_stereo.lines.detection.enlarging import enlarge_labels, enlarge_lines
 from hyperspy_stereo.lines.detection.looks import Looks
+from hyperspy_stereo.lines.detection.marks.dinov2 import find_artefact_pieces
+from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
 from hyperspy_stereo.lines.detection.network import Maps, scale_shape
 from hyperspy_stereo.lines.detection.pieces import Pieces, trace_pieces
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, BRIGHT, decide_polarity
@@ -74,7 +76,7 @@ class Known:
 
 @dataclass(frozen=True)
 class UNetSettings:
-    """How the U-Nets detect; the attributes are the arguments of `unet_probability`."""
+    """How the U-Nets detect: the arguments of `unet_probability`, and any model for `artefacts`."""
 
     weights: Weights = None
     device: str | None = None
@@ -82,6 +84,7 @@ class UNetSettings:
     straight_boundaries: bool = True
     bundles: bool = True
     second_look: bool = False
+    artefacts: str | None = None
 
 
 class Decisions(NamedTuple):
@@ -138,6 +141,14 @@ class ImageLines:
         """The traced lines with their doubts. Engines that trace in space never ask for them."""
         return trace_pieces(self.line, self.causes, self.threshold, self.decisions.scale)
 
+    def without(self, is_chosen: np.ndarray, cause: Cause) -> ImageLines:
+        """Return the maps in which some pieces (P,) are removed for a cause."""
+        is_erased = self.pieces.find_pixels(self.line > 0, is_chosen)
+        line = np.where(is_erased, np.float32(0), self.line)
+        boundary = np.where(is_erased, np.maximum(self.line, self.boundary), self.boundary)
+        causes = np.where(is_erased & (self.line > self.threshold), np.uint8(cause), self.causes)
+        return replace(self, line=line, boundary=boundary, causes=causes)
+
 
 def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> ImageLines:
     """Return the lines of a micrograph (H, W), and all that was decided on the way."""
@@ -178,7 +189,19 @@ def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> Image
         removed = enlarge_labels(removed, shape)
     decisions = Decisions(area.fraction, *scale, *polarity, likeness)
     causes = area.excluded + area.embed(removed)
-    return ImageLines(area.embed(line), area.embed(boundary), causes, decisions, detector.threshold)
+    lines = ImageLines(
+        area.embed(line), area.embed(boundary), causes, decisions, detector.threshold
+    )
+    if settings.artefacts is None:
+        return lines
+
+    # On request, a classifier judges these pieces.
+    is_visible = ~is_excluded(causes) | (causes == Cause.OUTSIDE_ROI)
+    seen = view_at_scale(fill_missing(image), is_visible, scale.factor, polarity.is_dark)
+    is_artefact = find_artefact_pieces(
+        seen, lines.pieces, scale.factor, settings.artefacts, settings.device
+    )
+    return lines.without(is_artefact, Cause.CLASSIFIED)
 
 
 def find_ridge_lines(image: np.ndarray, known: Known, settings: dict[str, Any]) -> ImageLines:

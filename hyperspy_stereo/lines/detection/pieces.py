@@ -9,6 +9,7 @@ from itertools import pairwise
 
 import numpy as np
 from scipy import ndimage
+from scipy.spatial import KDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly, runs
 from hyperspy_stereo.image.sampling import nearest_values
@@ -17,6 +18,7 @@ from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 
 PIECE_PX = 30.0  # at the scale of the detector
+PIECE_RADIUS_PX = 6.0  # in a map, with the faint flanks of a line
 # A doubt is like the log odds against a dislocation, but is not calibrated.
 FAINT_DOUBT = -0.3  # of a line at the threshold
 DOUBT_PER_PROBABILITY = -2.0  # above the threshold
@@ -62,6 +64,17 @@ class Pieces:
         """Return the line (n, 2) of a run of pieces."""
         first, *others = (self.paths[number] for number in numbers)
         return np.vstack([first, *(path[1:] for path in others)]) if others else first
+
+    def find_pixels(self, mask: np.ndarray, is_chosen: np.ndarray) -> np.ndarray:
+        """Return the pixels of a mask that are on the chosen pieces, and nearer to no other."""
+        is_on_piece = np.zeros(mask.shape, bool)
+        if is_chosen.any():
+            is_chosen_point = np.repeat(is_chosen, [len(path) for path in self.paths])
+            pixels = np.argwhere(mask)[:, ::-1]
+            tree = KDTree(np.vstack(self.paths))
+            _, nearest = tree.query(pixels, distance_upper_bound=PIECE_RADIUS_PX)
+            is_on_piece[mask] = np.append(is_chosen_point, False)[nearest]
+        return is_on_piece
 
 
 def trace_pieces(line: np.ndarray, causes: np.ndarray, threshold: float, scale: float) -> Pieces:

@@ -272,6 +272,12 @@ def choose_common_pixel(
     return float(max(min(wanted, sides.min() / MIN_FIELD_PX), finest, sides.max() / MAX_SIDE_PX))
 
 
+def choose_mask_scale(mask: np.ndarray) -> float:
+    """Return the scale at which a given mask is traced: 1, unless its lines are drawn wide."""
+    width = np.count_nonzero(mask) / max(np.count_nonzero(skeletonize(mask)), 1)
+    return min(BEST_WIDTH_PX / width, 1.0) if width else 1.0
+
+
 def choose_tracing_pixel(images: Sequence[np.ndarray], maps: Sequence[np.ndarray]) -> float:
     """Return the working pixel, in px of some images, for tracing the lines of their maps."""
     widths = [width for width in map(measure_line_width, images, maps) if width is not None]

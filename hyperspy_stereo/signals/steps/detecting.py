@@ -24,6 +24,7 @@ from hyperspy_stereo.lines.detection.finding import (
     find_lines,
     find_ridge_lines,
 )
+from hyperspy_stereo.lines.detection.marks.dinov2 import check_artefacts
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
 from hyperspy_stereo.neural.weights import ADAPTED
 from hyperspy_stereo.runtime import cluster
@@ -49,6 +50,7 @@ from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {
     "unet": (
+        "artefacts",
         "augment",
         "bundles",
         "device",
@@ -133,6 +135,9 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
             record["polarity_of_mode"] = DARK if known.expects_dark_lines else BRIGHT
         names = {field.name for field in fields(UNetSettings)} & settings.keys()
         options = replace(UNetSettings(**{name: settings[name] for name in names}), weights=path)
+        if options.artefacts is not None:
+            record["artefacts"] = check_artefacts(options.artefacts)
+            options = replace(options, artefacts=record["artefacts"])
         find = find_lines
     else:
         options = {name: settings[name] for name in settings.keys() - {"holes", "roi"}}

@@ -98,7 +98,10 @@ def _check_first_pair(views: DetectedViews, is_registered: bool) -> int:
         return 0
     if first.images is not None and np.array_equal(*first.images):
         # from_images() says so, too, but does not read lazy images
-        message = "Both views are the same image, which holds no depth."
+        message = (
+            "Both views are the same image, which holds no depth. One image is measured and "
+            "corrected by Micrograph(image).detect_dislocations().edit()."
+        )
         warnings.warn(message, ImageQualityWarning, stacklevel=4)
     lines = views.lines[first.chosen]
     placed = None if is_registered else placement(lines)

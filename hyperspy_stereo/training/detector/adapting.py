@@ -15,6 +15,7 @@ import numpy as np
 import torch
 from tqdm import tqdm
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.lines.detection.adaptation import (
     PREFIX,
     SPREAD_LIKENESS,
@@ -22,6 +23,8 @@ from hyperspy_stereo.lines.detection.adaptation import (
     split_state,
 )
 from hyperspy_stereo.lines.detection.adapted_look import look_adapted
+from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
+from hyperspy_stereo.lines.detection.causes import REMOVED_AREA
 from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
@@ -101,8 +104,8 @@ def adapt(
     Parameters
     ----------
     labels : sequence
-        Maps that were corrected by hand (``editor.maps``), labelme files, or scenes of
-        `recipe.labels`. Every line of a picture must be labelled.
+        Editors or their corrected maps (``editor.maps``), labelme files, or scenes of
+        `recipe.labels`. Every line of a picture must be labelled, but for its excluded area.
     to : str or Path
         File to write, ``.safetensors``. A ``.json`` of the same name is written beside it.
     weights : DetectorWeights, str or path, optional
@@ -134,7 +137,7 @@ def adapt(
     """
     labels = [labels] if isinstance(labels, str | Path) else list(labels)
     if not labels:
-        raise ValueError("There are no labels: give maps of editor.maps, or labelme files.")
+        raise ValueError("There are no labels: give editors, their maps, or labelme files.")
     name = weights_name(weights)
     check_target(to, "detector")
     if Path(to).exists() and Path(to).samefile(file_of(name, "detector")):
@@ -156,8 +159,9 @@ def adapt(
         # Without any earlier adaptation, which the new one replaces.
         plain = save_weights(Path(folder) / "start.safetensors", start_state, about)
         groups = [examples_of(scene, plain) for scene in scenes]
-        shown = tqdm(images, "Unlabelled images", leave=False, disable=not show_progressbar)
-        guessed_scenes = model_labelled(shown, name) if images else []
+        is_shown = show_progressbar and bool(images)
+        with tqdm(images, "Unlabelled images", leave=False, disable=not is_shown) as shown:
+            guessed_scenes = model_labelled(shown, name) if images else []
         guessed = [example for scene in guessed_scenes for example in examples_of(scene, plain)]
     labelled = [example for group in groups for example in group]
     if not any(example.true_centre.any() for example in labelled):
@@ -282,9 +286,19 @@ def _scene(label: Any) -> Scene:
     if isinstance(label, Scene):
         return label
     if isinstance(label, str | Path):
+        if kinds.EDITS.is_in(Path(label)):
+            raise ValueError(
+                f"{Path(label).name} contains corrections, but not their image. Give the editor "
+                f"that has opened it: adapt([detected.edit({str(label)!r})], ...)."
+            )
         return labelme_scene(label)
-    images, masks = label.attached("images"), label.mask()
-    first, last = 0, len(masks) - 1
-    edges = label.attached("boundary")
-    edges = None if edges is None else edges[[first, last]] > 0.5
-    return labelled_pair(images[first], images[last], masks[first], masks[last], boundary=edges)
+    maps = getattr(label, "maps", label)  # of an editor
+    images, masks = fill_missing(maps.attached("images")), maps.mask()
+    outer = [0, len(masks) - 1]
+    edges, removed = maps.attached("boundary"), maps.attached("removed")
+    return labelled_pair(
+        *images[outer],
+        *masks[outer],
+        boundary=None if edges is None else edges[outer] > 0.5,
+        ignore=None if removed is None else removed[outer] == REMOVED_AREA,
+    )

@@ -2,73 +2,126 @@
 
 from __future__ import annotations
 
+import warnings
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.image.ridge_detector import STRICT
-from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, find_excluded_area
-from hyperspy_stereo.lines.detection.causes import Cause, from_removed, is_excluded
-from hyperspy_stereo.lines.detection.finding import Decisions, ImageLines
-from hyperspy_stereo.signals.steps.detecting import bears_text
-from hyperspy_stereo.signals.steps.lines.decisions import read_decisions
-from hyperspy_stereo.signals.steps.settings.roi import mask_of_roi
+from hyperspy_stereo.geometry.points import check_thickness
+from hyperspy_stereo.lines.detection.area.valid_area import (
+    exclude_outside,
+    fill_missing,
+)
+from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
+from hyperspy_stereo.lines.detection.enlarging import draw_lines
+from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
+from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
+from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
+from hyperspy_stereo.plotting.annotated.counted_lines import Picture
+from hyperspy_stereo.records.provenance import record_of
+from hyperspy_stereo.records.warning_classes import CalibrationWarning, record_warnings
+from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.signals.results.projected import ProjectedLines
+from hyperspy_stereo.signals.steps.detecting import as_map
+from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map
+from hyperspy_stereo.signals.steps.lines.decisions import write_decisions
+from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view
+from hyperspy_stereo.signals.steps.settings.roi import describe_roi
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
 
 
-def lines_of_view(maps: DislocationMap, view: int, roi: Any = None) -> ImageLines:
-    """Return one view of a map in memory as its detection gave it, within any region."""
-    causes = exclude_outside(causes_of_view(maps, view), mask_of_roi(roi, maps))
-    line = check_probabilities(maps._views_array()[view]) * (causes != Cause.OUTSIDE_ROI)
-    area_fraction = 1 - float(is_excluded(causes).mean())
-    decisions = read_decisions(maps, view) or Decisions(area_fraction)
-    boundaries = maps.attached("boundary")
-    return ImageLines(
-        line=line,
-        boundary=np.zeros(line.shape, np.float32) if boundaries is None else boundaries[view],
-        causes=causes,
-        decisions=decisions._replace(area_fraction=area_fraction),
-        threshold=float(maps.metadata.get_item("Stereo.Detection.threshold", default=STRICT)),
-    )
+class Measurement:
+    """One view of a map in memory, whose lines are measured as detected or after corrections.
 
+    Parameters
+    ----------
+    maps, view, roi
+        The map, the number of the view, and the part of it that is measured.
+    thickness, thickness_error : float, optional
+        Of the foil, in the unit of the result.
+    calibration : (float, str)
+        The size of a pixel and its unit.
+    """
 
-def causes_of_view(maps: DislocationMap, view: int) -> np.ndarray:
-    """Return the `Cause` (H, W) of each pixel of a view; where the map is NaN, it is outside."""
-    stored = maps.attached("causes")
-    causes = _find_causes(maps, view) if stored is None else stored[view]
-    return exclude_outside(causes, ~np.isnan(maps._views_array()[view]))
+    def __init__(
+        self,
+        maps: DislocationMap,
+        view: int,
+        roi: Any,
+        thickness: float | None,
+        thickness_error: float,
+        calibration: tuple[float, str],
+    ) -> None:
+        self.pixel_size, self.units = calibration
+        self._foil = np.nan, np.nan
+        if thickness is not None:
+            self._foil = check_thickness(thickness, thickness_error, self.units)
+        self._maps = maps.inav[view] if maps.axes_manager.navigation_dimension else maps
+        self._lines = lines_of_view(self._maps, 0, roi)
+        images = self._maps.attached("images")
+        self.image = 1.0 - self._lines.line if images is None else images[0]
+        self.start = Corrected.start(Detected(self._lines, self._describe_pieces))
+        self._picture = Picture.of_image(self.image, self.start.area.is_valid, self.pixel_size)
+        settings = {
+            "pixel_size": self.pixel_size,
+            "roi": None if roi is None else describe_roi(roi),
+        }
+        self._record = record_of(self._maps.metadata, settings)
 
+    def _describe_pieces(self) -> Appearances:
+        scale, has_dark_lines = self._lines.decisions.scale, self._lines.decisions.has_dark_lines
+        is_visible = self.start.area.is_valid | (self._lines.causes == Cause.OUTSIDE_ROI)
+        view = view_at_scale(fill_missing(self.image), is_visible, scale, has_dark_lines)
+        return describe_pieces(view, self._lines.pieces, scale)
 
-def _find_causes(maps: DislocationMap, view: int) -> np.ndarray:
-    """Return the causes of a map of masks, or of one that an earlier version has saved."""
-    images, removed = maps.attached("images"), maps.attached("removed")
-    causes = np.zeros(maps.data.shape[-2:], np.uint8)
-    if (inside := maps._inside_scan()) is not None:
-        causes[~inside] = Cause.NO_DATA
-    elif images is not None and bears_text(maps):
-        causes = find_excluded_area(images[view], images[view], drawings=removed is None)
-    return causes if removed is None else np.where(causes, causes, from_removed(removed[view]))
+    def check_result(self) -> None:
+        """Refuse an image without an area, and warn of a density in pixels."""
+        if self.start.area.n_pixels == 0:
+            raise ValueError(
+                "This image has no valid area: it is NaN, blank or outside the roi everywhere. "
+                "plot_overlay() shows the excluded area in green."
+            )
+        if self.units == "px" and not np.isnan(self._foil[0]):
+            message = (
+                f"The image has no pixel size, so the thickness is taken to be {self._foil[0]:g} "
+                "px, and the density is in px⁻². Give the size of a pixel in nm, pixel_size=..., "
+                "and the thickness in nm too."
+            )
+            warnings.warn(printable(message), CalibrationWarning, stacklevel=3)
+            record_warnings(
+                self._record["Stereo"], [*self._record["Stereo"].get("warnings", []), message]
+            )
 
-
-def measure_foil_fraction(maps: DislocationMap) -> float:
-    """Return the fraction of the field of view that is valid area in all views."""
-    is_valid = ~np.any([is_excluded(causes_of_view(maps, n)) for n in range(maps.n_views)], axis=0)
-    inside = maps._inside_scan()
-    return float(np.mean(is_valid if inside is None else is_valid[inside]))
-
-
-def check_probabilities(array: np.ndarray) -> np.ndarray:
-    """Return the values of a map, with 0 for NaN; refuse what cannot be a probability."""
-    array = np.asarray(array)
-    if np.iscomplexobj(array) or array.dtype.kind not in "buif":
-        raise TypeError(f"a map of lines must contain real numbers, got dtype {array.dtype}.")
-    if np.isnan(array).any():
-        array = np.where(np.isnan(array), 0, array)
-    if array.size and (array.min() < 0 or array.max() > 1):
-        raise ValueError(
-            f"a map of lines must contain probabilities from 0 to 1, got {array.min():g} to "
-            f"{array.max():g}: divide a mask by its maximum, or call detect_dislocations()."
+    def measure(self, state: Corrected, edits: Sequence[str] = ()) -> ProjectedLines:
+        """Return the result of a state of the corrections, which some `edits` have led to."""
+        removed, causes = state.list_removed()
+        step = self._picture.binning
+        stereo = self._record["Stereo"] | ({"edits": list(edits)} if edits else {})
+        return ProjectedLines(
+            lines=[self.pixel_size * line for line in state.list_counted()],
+            area=state.area.n_pixels * self.pixel_size**2,
+            thickness=self._foil[0],
+            thickness_error=self._foil[1],
+            units=self.units,
+            removed_lines=[self.pixel_size * line for line in removed],
+            removed_causes=causes,
+            picture=self._picture._replace(is_valid=state.area.is_valid[::step, ::step]),
+            provenance=self._record | {"Stereo": stereo},
         )
-    return array
+
+    def to_map(self, state: Corrected, code: str) -> DislocationMap:
+        """Return corrected lines as a map, in which the rejected ones are boundaries."""
+        shape, pieces = self.image.shape, self._lines.pieces
+        rejected = [pieces.paths[n] for n in np.flatnonzero(~state.is_counted & ~state.is_deleted)]
+        line, boundary = (draw_lines(each, shape) for each in (state.list_counted(), rejected))
+        causes = self._lines.causes * is_excluded(self._lines.causes)
+        causes = np.where(causes, causes, exclude_outside(causes, state.area.is_valid))
+        views = self._maps._deepcopy_with_new_data(self.image)
+        decisions = self._lines.decisions._replace(area_fraction=state.area.n_pixels / line.size)
+        maps: Any = as_map(views, line, boundary, {"method": "edited", "edits": code}, causes)
+        write_decisions(maps, np.array([decisions], float))
+        calibrate_map(maps, self.pixel_size, self.units)
+        return maps

@@ -24,7 +24,7 @@ from hyperspy_stereo.signals.steps.few_views.detecting import (
     plan_detection,
 )
 from hyperspy_stereo.signals.steps.few_views.maps import area_in_whole_map
-from hyperspy_stereo.signals.steps.lines.measuring import causes_of_view
+from hyperspy_stereo.signals.steps.lines.view_lines import causes_of_view
 from hyperspy_stereo.signals.view_stack import RECORDED, VOLUME, ViewStack
 
 if TYPE_CHECKING:

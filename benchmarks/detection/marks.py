@@ -1,0 +1,117 @@
+"""How far a few marks correct the lines of measured images, and how quickly a mark shows.
+
+    python -m benchmarks detection marks [FOLDER LABELS] [--half test]
+
+A simulated user marks the line that has the most wrong length, in the editor of one image. "Wrong"
+is that of `labelled_lines`. Without a FOLDER, the time from a click to the drawn picture is
+measured instead, among 3,000 drawn lines, and given as a fraction of 0.3 s.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+import warnings
+from pathlib import Path
+
+import hyperspy.api as hs
+import numpy as np
+from PIL import Image
+from scipy import ndimage
+
+from benchmarks.detection.labelled_lines import Labels, Score, load_labels, score_lines, verdicts_at
+from hyperspy_stereo import DislocationMap, Micrograph
+from hyperspy_stereo.lines.detection.enlarging import draw_lines
+from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
+
+N_MARKS = (0, 1, 3, 5)
+N_LINES, SIDES_PX = 3000, (2048, 4096)
+N_TIMED_MARKS, BOUND_SECONDS = 7, 0.3
+
+
+def simulate_user(editor: MicrographEditor, labels: Labels) -> list[Score]:
+    """Return the score before any mark, and after each one."""
+    pieces = editor._state.detected.pieces
+    verdicts = verdicts_at(editor._state.detected.points, labels)
+    falseness = (verdicts == "false") * 1.0 - (verdicts == "true")
+    excess = np.bincount(editor._state.detected.piece_of_point, falseness) * (pieces.doubts < 0)
+    is_false = (np.bincount(pieces.line_index, excess) > 0)[pieces.line_index]
+
+    scores = [score_lines(editor.lines.lines, labels)]
+    for _ in range(max(N_MARKS)):
+        gains = (editor._state.is_counted == is_false) * np.where(is_false, excess, -excess)
+        of_lines = np.bincount(pieces.line_index, gains)
+        if of_lines.max() > 0:
+            piece = np.argmax(gains * (pieces.line_index == of_lines.argmax()))
+            path = pieces.paths[piece]
+            mark = editor.reject if is_false[piece] else editor.accept
+            mark(path[len(path) // 2])
+        scores.append(score_lines(editor.lines.lines, labels))
+    return scores
+
+
+def score_marks(folder: Path, labels: Path, half: str) -> None:
+    rows = []
+    for name, entry in load_labels(labels).items():
+        if entry["half"] == half:
+            image = Micrograph(np.array(Image.open(folder / name).convert("F")))
+            rows.append(simulate_user(image.detect_dislocations().edit(), entry["lines"]))
+    false, kept, wrong = np.moveaxis(rows, 2, 0)
+    for n in N_MARKS:
+        print(
+            f"{half}, {n} marks: wrong {wrong[:, n].mean():.3f}, at worst {wrong[:, n].max():.2f}; "
+            f"false {false[:, n].mean():.2f}; true length lost {1 - kept[:, n].mean():.2f}, at "
+            f"worst {1 - kept[:, n].min():.2f}"
+        )
+
+
+def draw_crowded_map(side: int) -> DislocationMap:
+    """Return the map of an image with `N_LINES` separate arcs."""
+    rng = np.random.default_rng(0)
+    n_cells = int(np.ceil(np.sqrt(N_LINES)))
+    cell = side / n_cells
+    lines = []
+    for number in range(N_LINES):
+        centre = cell * (np.array(divmod(number, n_cells)) + 0.5)
+        angles = rng.uniform(0, 2 * np.pi) + np.linspace(0, rng.uniform(2, 4.5), 30)
+        lines.append(centre + 0.4 * cell * np.column_stack([np.cos(angles), np.sin(angles)]))
+    mask = draw_lines(lines, (side, side))
+    image = 1 - 0.5 * ndimage.gaussian_filter(mask, 1.2) + rng.normal(0, 0.03, mask.shape)
+    return DislocationMap.from_masks(mask, Micrograph(image.astype(np.float32), pixel_size=1))
+
+
+def time_marks(side: int) -> str:
+    """Return the median and the longest time from a click to the compressed picture."""
+    editor = draw_crowded_map(side).edit(thickness=100)
+    n_lines = len(editor.lines.lines)
+    canvas = editor.widget.children[0]
+    positions = [line[len(line) // 2] for line in editor.lines.lines[::97][:N_TIMED_MARKS]]
+    seconds = []
+    for position in positions:
+        start = time.perf_counter()
+        editor._click(tuple(position))
+        canvas.draw()
+        canvas.get_diff_image()
+        seconds.append(time.perf_counter() - start)
+        editor.undo()
+    median, longest = np.array([np.median(seconds), max(seconds)]) / BOUND_SECONDS
+    return f"{n_lines} lines in {side} px: median {median:.2f} of the bound, at most {longest:.2f}"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("folder", nargs="?", type=Path)
+    parser.add_argument("labels", nargs="?", type=Path)
+    parser.add_argument("--half", choices=["tuning", "test"], default="test")
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
+    if options.folder is None:
+        for side in SIDES_PX:
+            print(time_marks(side), flush=True)
+    else:
+        score_marks(options.folder, options.labels, options.half)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,255 @@
+"""Dislocations in one image: their projected length, and the density that follows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.files.paths import path_to_write
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.polyline import point_lengths
+from hyperspy_stereo.records.summaries import format_with_error, html_card
+from hyperspy_stereo.runtime.code_pages import printable
+
+if TYPE_CHECKING:
+    import pandas as pd
+    from matplotlib.axes import Axes
+
+    from hyperspy_stereo.plotting.annotated.counted_lines import Picture
+
+#: Mean length of lines of random direction over that of their projection (J. E. Bailey and
+#: P. B. Hirsch, Phil. Mag. 5 (1960) 485).
+ISOTROPIC_FACTOR = 4 / np.pi
+FIGURE_WIDTH_INCH, LEGEND_HEIGHT_INCH = 6.0, 0.35
+CONFIRMATION = "editor.confirm()"
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class ProjectedLines:
+    """Lines in the plane of one image.
+
+    Attributes
+    ----------
+    lines : list of (N, 2) ndarray
+        x and y along each line, from junction to junction, in `units`.
+    area : float
+        Area of the specimen that the image shows, in `units` squared.
+    thickness, thickness_error : float
+        Thickness of the foil along the beam and its 1-sigma, in `units`; NaN if not given.
+    units : str
+        Unit of all lengths.
+    removed_lines : list of (N, 2) ndarray
+        Lines that were detected, and then removed as fringes, traces or boundaries, or by hand.
+    removed_causes : list of str
+        Why each of them was removed.
+    picture : optional
+        The image and its valid area, for figures.
+    provenance : dict
+        Source files, settings, decisions, warnings and corrections.
+    """
+
+    lines: list[np.ndarray]
+    area: float
+    thickness: float
+    thickness_error: float
+    units: str
+    removed_lines: list[np.ndarray] = field(default_factory=list)
+    removed_causes: list[str] = field(default_factory=list)
+    picture: Picture | None = None
+    provenance: dict[str, Any] = field(default_factory=dict)
+
+    @cached_property
+    def line_lengths(self) -> np.ndarray:
+        """Projected length of each line."""
+        return _measure_lengths(self.lines)
+
+    @property
+    def total_length(self) -> float:
+        """Projected length of all lines."""
+        return float(self.line_lengths.sum())
+
+    @property
+    def removed_length(self) -> float:
+        """Projected length of the `removed_lines`, which is no part of `total_length`."""
+        return float(_measure_lengths(self.removed_lines).sum())
+
+    @property
+    def density(self) -> float:
+        """Length per volume in `density_units`, if the lines run in all directions alike."""
+        return self.total_length * self._density_per_length()
+
+    @property
+    def density_error(self) -> float:
+        """1-sigma of `density`, from the number of lines and from the thickness."""
+        of_thickness = self.density * self.thickness_error / self.thickness
+        return float(np.hypot(self._counting_error(), of_thickness))
+
+    def _counting_error(self) -> float:
+        return float(np.linalg.norm(self.line_lengths)) * self._density_per_length()
+
+    @property
+    def density_units(self) -> str:
+        """Unit of `density`."""
+        return "m^-2" if self.units in METRES else f"{self.units}^-2"
+
+    def _density_per_length(self) -> float:
+        if not self._has_thickness:
+            raise ValueError(
+                "One image does not show the thickness of the foil, which a density needs: give "
+                f"it in {self.units}, measure(thickness=...)."
+            )
+        return ISOTROPIC_FACTOR / (self.area * self.thickness) / METRES.get(self.units, 1.0) ** 2
+
+    @property
+    def is_checked(self) -> bool:
+        """Whether somebody has corrected or confirmed the lines in the editor."""
+        return bool(self._edits)
+
+    @property
+    def methods(self) -> str:
+        """How the result was made, in sentences for a paper."""
+        from hyperspy_stereo.plotting.report.single_image import describe_methods
+
+        return describe_methods(self)
+
+    def table(self) -> pd.DataFrame:
+        """Return a row for each counted and each removed line: its length, middle and cause."""
+        import pandas as pd
+
+        lines = [*self.lines, *self.removed_lines]
+        middles = np.reshape([line[len(line) // 2] for line in lines], (-1, 2))
+        causes = self.removed_causes or ["removed"] * len(self.removed_lines)
+        columns = {
+            "line": np.arange(len(lines)),
+            "length": _measure_lengths(lines),
+            "x": middles[:, 0],
+            "y": middles[:, 1],
+            "counted": np.arange(len(lines)) < len(self.lines),
+            "cause": [""] * len(self.lines) + causes,
+        }
+        return pd.DataFrame(columns).assign(units=self.units)
+
+    @staticmethod
+    def pool(results: Iterable[ProjectedLines]) -> pd.DataFrame:
+        """Return a table of the densities of several images, whose last row is their mean.
+
+        The mean is weighted by the volumes. Its error is that of the scatter between the images,
+        and at least that of counting. The errors of the thickness are taken to be common to all.
+
+        Raises
+        ------
+        ValueError
+            If there are fewer than two results, or one lacks its thickness or its pixel size.
+        """
+        from hyperspy_stereo.signals.results.pooled_densities import pool_densities
+
+        return pool_densities(list(results))
+
+    def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
+        """Show the counted and the removed lines and the excluded area on the image.
+
+        The lines are vector graphics, so that ``ax.figure.savefig("lines.pdf")`` suits a paper.
+
+        Parameters
+        ----------
+        ax : matplotlib.axes.Axes, optional
+            Where to draw; a new figure by default.
+        figsize : (float, float), optional
+            Width and height of a new figure in inches.
+        """
+        from hyperspy_stereo.plotting.annotated.counted_lines import draw_counted_lines
+        from hyperspy_stereo.plotting.style import chart_axes
+
+        ax = chart_axes(ax, *(figsize or self._figure_size(FIGURE_WIDTH_INCH)))
+        ax.set_axis_off()
+        draw_counted_lines(ax, self.picture, self.lines, self.removed_lines, self.units)
+        return ax
+
+    def save(self, path: str | Path, overwrite: bool = True) -> Path:
+        """Save all of the result as ``.npz``, or its figures and its table as ``.csv``."""
+        from hyperspy_stereo.signals.results.projected_files import write_archive, write_table
+
+        path, suffix = path_to_write(path, (".npz", ".csv"), overwrite)
+        return write_archive(self, path) if suffix == ".npz" else write_table(self, path)
+
+    @classmethod
+    def load(cls, path: str | Path) -> ProjectedLines:
+        """Return the result in a ``.npz`` file; ``hyperspy_stereo.load`` does the same."""
+        from hyperspy_stereo.signals.results.projected_files import read_archive
+
+        return cls(**read_archive(path))
+
+    def report(self, path: str | Path) -> Path:
+        """Write one ``.html`` file with the figures, the picture, the methods and the table."""
+        from hyperspy_stereo.plotting.report.single_image import write_single_report
+
+        return write_single_report(self, path)
+
+    @property
+    def _has_thickness(self) -> bool:
+        return not np.isnan(self.thickness)
+
+    @property
+    def _edits(self) -> list[str]:
+        return self.provenance.get("Stereo", {}).get("edits", [])
+
+    def _describe_density(self) -> str:
+        return format_with_error(self.density, self.density_error, self.density_units)
+
+    def _describe_check(self) -> str:
+        n_corrections = sum(edit != CONFIRMATION for edit in self._edits)
+        if not self.is_checked:
+            return "not checked by eye"
+        return f"checked by eye, with {n_corrections} correction{'s' * (n_corrections != 1)}"
+
+    def _list_figures(self) -> list[tuple[str, str]]:
+        """Return the names and the values that a card, a report and a table show."""
+        units = self.units
+        figures = [("density", self._describe_density())] if self._has_thickness else []
+        area = f"{self.area:.4g} {units}²"
+        if self.picture is not None:
+            area += f", {self.picture.is_valid.mean():.0%} of the image"
+        figures += [
+            ("lines", f"{len(self.lines)}, {self._describe_check()}"),
+            ("projected length", f"{self.total_length:.4g} {units}"),
+            ("removed length", f"{self.removed_length:.4g} {units}"),
+            ("valid area", area),
+        ]
+        if self._has_thickness:
+            figures.append(("thickness", f"{self.thickness:g} ± {self.thickness_error:g} {units}"))
+        return figures
+
+    def _figure_size(self, width: float) -> tuple[float, float]:
+        rows, columns = (1, 1) if self.picture is None else self.picture.grey.shape
+        return width, width * float(np.clip(rows / columns, 0.25, 1.4)) + LEGEND_HEIGHT_INCH
+
+    def _png(self, width: float = FIGURE_WIDTH_INCH, dpi: float = 100.0) -> bytes:
+        from hyperspy_stereo.plotting.style import new_figure, png_of
+
+        figure = new_figure(*self._figure_size(width), dpi, layout="constrained")
+        self.plot(figure.add_subplot())
+        return png_of(figure, compress_level=3)
+
+    def _repr_html_(self) -> str:
+        doubts = self.provenance.get("Stereo", {}).get("warnings", [])
+        return html_card("ProjectedLines", self._list_figures(), self._png(4.2), doubts)
+
+    def __repr__(self) -> str:
+        text = f"{len(self.lines)} lines, projected length {self.total_length:.4g} {self.units}"
+        if self._has_thickness:
+            text += f", density {self._describe_density()}"
+        if self.removed_lines:
+            text += f"; {self.removed_length:.4g} {self.units} were removed as artefacts"
+        return printable(f"<ProjectedLines: {text}; {self._describe_check()}>")
+
+
+def _measure_lengths(lines: list[np.ndarray]) -> np.ndarray:
+    if not lines:
+        return np.zeros(0)
+    line_index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
+    return np.bincount(line_index, point_lengths(np.vstack(lines), line_index))

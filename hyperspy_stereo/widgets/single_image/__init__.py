@@ -1,0 +1,1 @@
+"""The editor of the lines of one micrograph."""

@@ -1,0 +1,310 @@
+"""Correcting the lines of one micrograph with the mouse, while its density follows."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from functools import partial
+from html import escape
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import ipywidgets as widgets
+import numpy as np
+from numpy.typing import ArrayLike
+
+from hyperspy_stereo.lines.detection.marks.corrections import Corrected
+from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
+from hyperspy_stereo.records.warning_classes import AlignmentWarning
+from hyperspy_stereo.signals.steps.lines.measuring import Measurement
+from hyperspy_stereo.widgets.correction_panel import CorrectionPanel, Tool
+from hyperspy_stereo.widgets.edit_file import Edit
+from hyperspy_stereo.widgets.single_image.canvas import GAINED, LOST, MicrographCanvas
+from hyperspy_stereo.widgets.single_image.file import MicrographEditFile
+from hyperspy_stereo.widgets.view3d import rigid
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.dislocation_map import DislocationMap
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
+
+ANY_NUMBER = 0  # of positions
+TOOLS = {
+    "reject": Tool("Click a false line. All that look like it are removed too.", 1),
+    "accept": Tool("Click a true line, also a purple one. All that look like it count too.", 1),
+    "delete": Tool("Click a false line. It alone is removed.", 1),
+    "keep": Tool("Click the corners of the area to keep, then the first one again.", ANY_NUMBER),
+    "exclude": Tool("Click the corners of an area to exclude, then the first again.", ANY_NUMBER),
+    "draw": Tool("Click along a missing line, then its last point again.", ANY_NUMBER),
+    "loop": Tool("Click both ends of a loop's long axis, then its rim between them.", 3),
+}
+CONFIRM = "confirm"
+SAME_CLICK_PX = 7.0  # on the screen, within which a click closes a polygon or ends a line
+SIDE_WIDTH_PX, BUTTON_WIDTH_PX = 272, 86
+LEGEND = {
+    "━ counted": COUNTED,
+    "━ removed": REMOVED,
+    "■ excluded": EXCLUDED,
+    "━ just removed": LOST,
+    "━ just added": GAINED,
+}
+
+
+class Step(NamedTuple):
+    """An `edit`, and the `state` after it."""
+
+    edit: Edit
+    state: Corrected
+
+
+class MicrographEditor(CorrectionPanel):
+    """Corrects the lines of one image by clicks, or by the same calls in a script.
+
+    Made by ``edit()`` of a single image's map. Positions are x, y in px of the image. The mouse
+    wheel zooms, and dragging pans.
+
+    Attributes
+    ----------
+    lines : ProjectedLines
+        As corrected so far, with their density.
+    widget : ipywidgets.HBox
+        The image beside its tools.
+
+    Examples
+    --------
+    >>> from hyperspy_stereo import Micrograph
+    >>> y, x = np.mgrid[:96, :96]
+    >>> image = np.random.default_rng(0).normal(100, 3, x.shape)
+    >>> image -= 40 * np.exp(-((x - 40 - 6 * np.sin(y / 12)) ** 2) / 6)
+    >>> editor = Micrograph(image).detect_dislocations().edit()
+    >>> len(editor.lines.lines), len(editor.reject((40, 38)).lines.lines)
+    (1, 0)
+    """
+
+    def __init__(self, measurement: Measurement, maker: str, path: str | Path | None) -> None:
+        super().__init__()
+        self._measurement, self._maker = measurement, maker
+        self._steps: list[Step] = []
+        self._undone: list[Step] = []
+        self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
+        self._clicks: list[tuple[float, float]] = []
+        self._canvas: MicrographCanvas | None = None
+        self._before = measurement.start
+        self.lines: ProjectedLines = measurement.measure(measurement.start)
+        self._file: MicrographEditFile | None = None
+        if path is not None:
+            length = self.lines.total_length / measurement.pixel_size
+            self._take_up(MicrographEditFile(path, measurement.image, length))
+
+    # Corrections -----------------------------------------------------------------------------
+
+    def reject(self, at: ArrayLike) -> MicrographEditor:
+        """Mark the line at a position as false; pieces that look like it are removed too."""
+        return self._correct("reject", at)
+
+    def accept(self, at: ArrayLike) -> MicrographEditor:
+        """Mark the line at a position as true, also a removed one; similar pieces follow."""
+        return self._correct("accept", at)
+
+    def delete(self, at: ArrayLike) -> MicrographEditor:
+        """Remove the line at a position, and no other."""
+        return self._correct("delete", at)
+
+    def keep(self, *vertices: ArrayLike) -> MicrographEditor:
+        """Count only the lines and the area in a polygon, or in several that are kept."""
+        return self._correct("keep", *vertices)
+
+    def exclude(self, *vertices: ArrayLike) -> MicrographEditor:
+        """Count neither the lines nor the area in a polygon."""
+        return self._correct("exclude", *vertices)
+
+    def draw(self, *points: ArrayLike) -> MicrographEditor:
+        """Add a line through some positions; it replaces detected pieces that it covers."""
+        return self._correct("draw", *points)
+
+    def loop(self, start: ArrayLike, end: ArrayLike, rim: ArrayLike) -> MicrographEditor:
+        """Add an ellipse, by both ends of its long axis and by a further position on its rim."""
+        return self._correct("loop", start, end, rim)
+
+    def confirm(self) -> MicrographEditor:
+        """Record that the lines were checked by eye, as any correction does."""
+        return self._correct(CONFIRM)
+
+    def undo(self) -> MicrographEditor:
+        """Undo the last correction."""
+        if not self._steps:
+            raise ValueError("There is nothing to undo.")
+        step = self._steps[-1]
+        self._go_to(self._steps[:-1], f"Undone: {step.edit.tool}")
+        self._undone.append(step)
+        return self
+
+    def redo(self) -> MicrographEditor:
+        """Make the correction again that was undone last."""
+        if not self._undone:
+            raise ValueError("There is nothing to redo.")
+        self._go_to([*self._steps, self._undone[-1]], self._undone[-1].edit.tool.capitalize())
+        self._undone.pop()
+        return self
+
+    @property
+    def _state(self) -> Corrected:
+        return self._steps[-1].state if self._steps else self._measurement.start
+
+    def _correct(self, tool: str, *positions: Any) -> MicrographEditor:
+        if tool in TOOLS and TOOLS[tool].n_positions == ANY_NUMBER and len(positions) == 1:
+            positions = tuple(positions[0]) if np.ndim(positions[0]) == 2 else positions
+        self._go_to([*self._steps, self._make_step(tool, positions)], tool.capitalize())
+        self._undone = []
+        return self
+
+    def _make_step(self, tool: str, positions: Any) -> Step:
+        state = self._state if tool == CONFIRM else getattr(self._state, tool)(*positions)
+        plain = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
+        return Step(Edit(tool, plain), state)
+
+    def _go_to(self, steps: list[Step], action: str) -> None:
+        """Write the corrections first: one that is shown is then never lost."""
+        if self._file is not None:
+            self._file.write_edits([*(step.edit for step in steps), *self._unused])
+        self._before, length = self._state, self.lines.total_length
+        self._steps = steps
+        self.lines = self._measurement.measure(self._state, self.history)
+        change = f"{self.lines.total_length / length - 1:+.0%}" if length else "new lines"
+        self._outcome = f"{action}: {change} in length."
+        self._refresh()
+
+    def _take_up(self, file: MicrographEditFile) -> None:
+        """Repeat the corrections of a file; those that fit no line any more stay in it."""
+        edits, has_same_lines = file.read_edits()
+        for edit in edits:
+            n_positions = TOOLS[edit.tool].n_positions if edit.tool in TOOLS else None
+            if edit != Edit(CONFIRM, ()) and n_positions not in (ANY_NUMBER, len(edit.positions)):
+                raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
+            try:
+                self._steps.append(self._make_step(edit.tool, edit.positions))
+            except ValueError:
+                self._unused.append(edit)
+        doubts = []
+        if not has_same_lines:
+            doubts.append(
+                f"The corrections in {file.path.name} were made on other lines, as after a change "
+                "of the weights or the settings. They are repeated on these: check the result."
+            )
+        if self._unused:
+            codes = ", ".join(edit.code for edit in self._unused)
+            doubts.append(f"Not applied, but kept in {file.path.name}: {codes}.")
+        for doubt in doubts:
+            warnings.warn(doubt, AlignmentWarning, stacklevel=4)
+        self._file, self._before = file, self._state
+        self.lines = self._measurement.measure(self._state, self.history)
+
+    # Results ---------------------------------------------------------------------------------
+
+    @property
+    def history(self) -> list[str]:
+        """The calls made so far."""
+        return [step.edit.code for step in self._steps]
+
+    @property
+    def code(self) -> str:
+        """Code that repeats the corrections."""
+        return "\n".join([f"editor = {self._maker}", *self.history])
+
+    @property
+    def maps(self) -> DislocationMap:
+        """The corrected lines as a map, which ``DetectorWeights.adapt`` takes as labels."""
+        return self._measurement.to_map(self._state, self.code)
+
+    # Notebook --------------------------------------------------------------------------------
+
+    def _assemble(self) -> Any:
+        measurement = self._measurement
+        self._canvas = MicrographCanvas(
+            measurement.image, measurement.pixel_size, measurement.units
+        )
+        _ = self._state.detected.appearances  # now, so that the first mark is as quick as others
+        self._tool = widgets.ToggleButtons(
+            options=[(name.capitalize(), name) for name in TOOLS],
+            tooltips=[tool.hint for tool in TOOLS.values()],
+            style={"button_width": f"{BUTTON_WIDTH_PX}px"},
+            layout={"margin": "0"},
+        )
+        self._tool.observe(self._choose_tool, "value")
+        actions: dict[str, Callable[[], object]] = {
+            "Checked": partial(self._try, self.confirm),
+            "Zoom in": partial(self._canvas.zoom, 2.0),
+            "Zoom out": partial(self._canvas.zoom, 0.5),
+        }
+        buttons = self._history_buttons(BUTTON_WIDTH_PX)
+        for name, action in actions.items():
+            buttons.append(widgets.Button(description=name, layout=rigid(BUTTON_WIDTH_PX)))
+            buttons[-1].on_click(lambda _, action=action: action())
+        self._figures, self._status = widgets.HTML(), widgets.HTML(TOOLS["reject"].hint)
+        keys = (f'<span style="color:{c};white-space:nowrap">{k}</span>' for k, c in LEGEND.items())
+        wrapping = {"flex_flow": "row wrap"}
+        rows = [self._figures, self._tool, widgets.HBox(buttons, layout=wrapping)]
+        rows += [widgets.HTML(" &nbsp; ".join(keys)), self._status]
+        side = widgets.VBox(rows, layout={"width": f"{SIDE_WIDTH_PX}px", "margin": "0 0 0 8px"})
+        self._refresh()
+        return widgets.HBox([self._canvas.live(self._click), side], layout=wrapping)
+
+    def _choose_tool(self, _: Any) -> None:
+        self._clicks = []
+        self._refresh()
+        self._status.value = TOOLS[self._tool.value].hint
+
+    def _click(self, position: tuple[float, float]) -> None:
+        assert self._canvas is not None
+        tool = self._tool.value
+        n_positions = TOOLS[tool].n_positions
+        if n_positions == 1:
+            position = self._canvas.snap(position, counted_only=tool != "accept")
+        ends = self._clicks[-1:] if tool == "draw" else [*self._clicks[:1], *self._clicks[-1:]]
+        radius = SAME_CLICK_PX * self._canvas.screen_pixel
+        is_closing = any(np.hypot(*np.subtract(position, end)) <= radius for end in ends)
+        if not (n_positions == ANY_NUMBER and is_closing):
+            self._clicks.append((round(position[0], 1), round(position[1], 1)))
+            if len(self._clicks) != n_positions:
+                self._refresh()
+                self._status.value = f"Point {len(self._clicks)} is set. {TOOLS[tool].hint}"
+                return
+        positions, self._clicks = self._clicks, []
+        self._try(getattr(self, tool), *positions)
+
+    def _refresh(self) -> None:
+        if self._canvas is None:
+            return
+        state, before, lines = self._state, self._before, self.lines
+        paths, pixel = state.detected.pieces.paths, self._measurement.pixel_size
+        lost, gained = (
+            [paths[number] for number in np.flatnonzero(one.is_counted & ~other.is_counted)]
+            for one, other in ((before, state), (state, before))
+        )
+        gained += state.drawn[len(before.drawn) :]
+        lost, gained = (
+            [p for line in each for p in state.area.clip(line)] for each in (lost, gained)
+        )
+        shown = [[line / pixel for line in each] for each in (lines.removed_lines, lines.lines)]
+        self._canvas.show([*shown, lost, gained], state.area.is_valid, self._clicks)
+        self._figures.value = _format_figures(lines)
+        self._update_copies_later()
+
+    def _describe_state(self) -> str:
+        return self._outcome
+
+    def _picture(self) -> bytes:
+        return self.lines._png()
+
+    def __repr__(self) -> str:
+        return f"<MicrographEditor: {len(self.lines.lines)} lines, {len(self._steps)} corrections>"
+
+
+def _format_figures(lines: ProjectedLines) -> str:
+    """Return the density in large type, or what is missing for it, above length and area."""
+    headline = lines._describe_density() if lines._has_thickness else "no density yet"
+    advice = "" if lines._has_thickness else "<br>It needs <code>edit(thickness=...)</code>."
+    return (
+        f'<div style="line-height:1.4"><b style="font-size:1.35em">{escape(headline)}</b><br>'
+        f"{len(lines.lines)} lines of {lines.total_length:.4g} {escape(lines.units)}<br>"
+        f"in {lines.area:.3g} {escape(lines.units)}²{advice}</div>"
+    )

@@ -1,0 +1,59 @@
+"""The file in which the editor of one micrograph keeps its corrections."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+import numpy as np
+
+from hyperspy_stereo.files.paths import whole_file
+from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.widgets.edit_file import FORMAT, VERSION, Edit, EditFile
+
+SOURCE = "micrograph"
+MAX_LENGTH_CHANGE = 0.01  # relative, of the lines that the corrections start from
+
+
+class MicrographEditFile(EditFile):
+    """The positions of all corrections, for one `image` whose detected lines have a `length`."""
+
+    def __init__(self, path: str | Path, image: np.ndarray, length: float) -> None:
+        super().__init__(path, SOURCE)
+        self._image, self._length = image_fingerprint(image), length
+
+    def read_edits(self) -> tuple[list[Edit], bool]:
+        """Return the corrections, and whether they were made on the same lines."""
+        if (content := self._content) is None:
+            return [], True
+        with whole_file(self.path, "file of edits"):
+            is_of_image = is_same_image(content["image"], self._image)
+            length = float(content["length"])
+            edits = [
+                Edit(str(entry["tool"]), tuple((x, y) for x, y in entry["positions"]))
+                for entry in content["edits"]
+            ]
+        if not is_of_image:
+            raise ValueError(
+                f"The corrections in {self.path.name} were made on another image, or before this "
+                "one was changed. Open the file with that image, and give each image a file of "
+                "its own."
+            )
+        return edits, abs(length - self._length) <= MAX_LENGTH_CHANGE * length
+
+    def write_edits(self, edits: Sequence[Edit]) -> None:
+        """Replace the file by one with these corrections."""
+        self.check_unchanged()
+        content = {
+            "format": FORMAT,
+            "version": VERSION,
+            "source": SOURCE,
+            "edits": [{"tool": edit.tool, "positions": edit.positions} for edit in edits],
+            "length": self._length,
+            "image": self._image,
+        }
+        raw = f"{json.dumps(content)}\n".encode()
+        write_file(self.path, raw)
+        self._last_seen = raw

@@ -1,0 +1,61 @@
+"""One image is taken to a density by clicks on a laptop's screen, and reopened after a restart."""
+
+from pathlib import Path
+
+import numpy as np
+from headless_chromium import settled
+from inspector_page import IMAGE, LAPTOP, NOTEBOOK, on_screen, press, wait_for_text
+from served_lab import printed, run
+
+from tests.widgets.marked_image import ON_FALSE, SIDE
+
+EDITOR = f"""
+import json, sys
+sys.path.insert(0, {str(Path(__file__).parents[2])!r})
+from tests.widgets.marked_image import draw_map
+editor = draw_map().edit("edits.json", thickness=100)
+editor
+"""
+RESULT = "print(json.dumps([len(editor.lines.lines), editor.lines.density, len(editor.history)]))"
+WHOLE = f"{IMAGE}.closest('.jp-OutputArea-output')"
+
+
+def click(page, position):
+    page.click(on_screen(page, IMAGE, (np.array(position) + 0.5) / SIDE))
+
+
+def open_editor(lab, browser, name):
+    page = browser.page(LAPTOP)
+    lab.open(page, [EDITOR, RESULT], name)
+    run(page, 0, 180)
+    page.until(f"{IMAGE}?.clientWidth > 500")
+    page.ask(f"{WHOLE}.scrollIntoView({{block: 'center'}})")
+    settled(page, page.box(IMAGE))
+    return page
+
+
+def test_a_mark_and_a_polygon_give_a_density_that_outlives_the_kernel(lab, browser, pictures):
+    page = open_editor(lab, browser, "one_image.ipynb")
+    assert page.box(WHOLE)[3] < page.box(NOTEBOOK)[3]
+    wait_for_text(page, "8 lines")
+    click(page, ON_FALSE)
+    wait_for_text(page, "3 lines")
+    settled(page, page.box(IMAGE))
+    page.picture(None, pictures / "micrograph_editor.png")
+
+    press(page, "Exclude")
+    wait_for_text(page, "an area to exclude")
+    for number, corner in enumerate([(130, 5), (235, 5), (235, 235), (130, 235)], 1):
+        click(page, corner)
+        wait_for_text(page, f"Point {number}")
+    click(page, (130, 5))
+    wait_for_text(page, "Exclude: +0%")
+    result = printed(page, 1)
+    assert (result[0], result[2]) == (3, 2)
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
+
+    page = open_editor(lab, browser, "one_image_reopened.ipynb")
+    assert printed(page, 1) == result
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
