@@ -6,7 +6,7 @@ from PIL import Image, ImageDraw
 from scipy import ndimage
 
 from hyperspy_stereo import Micrograph, load
-from hyperspy_stereo.lines.detection import lettering
+from hyperspy_stereo.lines.detection.area import lettering
 from hyperspy_stereo.lines.detection.area.drawings import find_drawings
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 
