@@ -22,7 +22,7 @@ from benchmarks.detection.lettered_scenes import (
     paint_specimen,
     read_measured,
 )
-from hyperspy_stereo.lines.detection import lettering
+from hyperspy_stereo.lines.detection.area import lettering
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.neural.weights import FOLDER as SHIPPED
 from hyperspy_stereo.neural.weights import load_weights, save_weights

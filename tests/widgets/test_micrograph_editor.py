@@ -158,7 +158,9 @@ def test_clicks_close_a_polygon_and_a_mark_shows_what_it_changed(editor):
     editor._tool.value = "keep"
     for position in [(0, 0), (119, 0), (119, 239), (0, 239), (1, 1)]:
         editor._click(position)
-    assert editor.history[-1] == "editor.keep((0, 0), (119, 0), (119, 239), (0, 239))"
+    assert (
+        editor.history[-1] == "editor.keep((-0.5, -0.5), (119, -0.5), (119, 239.5), (-0.5, 239.5))"
+    )
     assert editor.lines._describe_density() in editor._figures.value
 
 

@@ -274,7 +274,7 @@ def choose_common_pixel(
 
 def choose_mask_scale(mask: np.ndarray) -> float:
     """Return the scale at which a given mask is traced: 1, unless its lines are drawn wide."""
-    width = np.count_nonzero(mask) / max(np.count_nonzero(skeletonize(mask)), 1)
+    width = int(mask.sum()) / max(int(skeletonize(mask).sum()), 1)
     return min(BEST_WIDTH_PX / width, 1.0) if width else 1.0
 
 

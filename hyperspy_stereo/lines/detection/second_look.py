@@ -114,7 +114,8 @@ def parallel_density(line: np.ndarray, centre: np.ndarray, sigma: float) -> np.n
     # The density varies slowly, and is summed in cells of several pixels.
     rows, columns = np.array(np.nonzero(centre)) // DENSITY_CELL_PX
     sums = np.zeros((2, *(-(-side // DENSITY_CELL_PX) for side in line.shape)), np.float32)
-    np.add.at(sums, (slice(None), rows, columns), units)
+    for total, component in zip(sums, units, strict=True):
+        np.add.at(total, (rows, columns), component)
     # Not mirrored, which would make an array of one line along the edge.
     sums = ndi.gaussian_filter(sums, sigma / DENSITY_CELL_PX, mode="constant", axes=(1, 2))
     return unbinned(np.hypot(*sums) / DENSITY_CELL_PX**2, DENSITY_CELL_PX, line.shape)

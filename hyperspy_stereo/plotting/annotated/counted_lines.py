@@ -20,7 +20,7 @@ from hyperspy_stereo.plotting.style import OKABE_ITO
 COUNTED, REMOVED, EXCLUDED = (OKABE_ITO[name] for name in ("orange", "purple", "green"))
 EXCLUDED_OPACITY = 0.35
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
-LINE_WIDTH_PT = 0.9
+LINE_WIDTH_PT = 1.1
 
 
 class Picture(NamedTuple):
@@ -96,5 +96,11 @@ def draw_counted_lines(
             handles.append(Patch(color=EXCLUDED, alpha=0.5, lw=0, label="excluded area"))
     scale_bar(ax, (np.ptp(ax.get_ylim()), np.ptp(ax.get_xlim())), pixel, units)
     if handles:
-        position = {"loc": "upper center", "bbox_to_anchor": (0.5, 0), "borderaxespad": 0.2}
-        ax.legend(handles=handles, ncols=len(handles), frameon=False, **position)
+        ax.legend(
+            handles=handles,
+            ncols=len(handles),
+            frameon=False,
+            loc="upper center",
+            bbox_to_anchor=(0.5, 0),
+            borderaxespad=0.2,
+        )

@@ -41,8 +41,8 @@ def describe_methods(result: ProjectedLines) -> str:
         sentences.append("A classifier on DINOv2 features removed likely artefacts.")
     sentences.append(f"The lines were {result._describe_check()}.")
     sentences.append(
-        f"Their projected length is L = {result.total_length:.4g} {result.units}, in an area of "
-        f"A = {result.area:.4g} {result.units}² that could show lines."
+        f"Their projected length is L = {result._with_unit(result.total_length)}, in an area of "
+        f"A = {result._with_unit(result.area, power=2)} that could show lines."
     )
     if result._has_thickness:
         error = f" ± {result.thickness_error:g}" if result.thickness_error else ""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.files.paths import path_to_write
-from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.pixel_size import METRES, MICROMETRE
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.records.summaries import format_with_error, html_card
 from hyperspy_stereo.runtime.code_pages import printable
@@ -201,6 +201,14 @@ class ProjectedLines:
     def _describe_density(self) -> str:
         return format_with_error(self.density, self.density_error, self.density_units)
 
+    def _with_unit(self, value: float, power: int = 1) -> str:
+        """Return a length or an area with four digits, in µm if it has too many in nm."""
+        units = self.units
+        if units == "nm" and value >= 1e4:
+            value, units = value / 1e3**power, MICROMETRE
+        digits = np.format_float_positional(value, 4, fractional=False, trim="-")
+        return f"{digits} {units}{'²' * (power == 2)}"
+
     def _describe_check(self) -> str:
         n_corrections = sum(edit != CONFIRMATION for edit in self._edits)
         if not self.is_checked:
@@ -211,13 +219,13 @@ class ProjectedLines:
         """Return the names and the values that a card, a report and a table show."""
         units = self.units
         figures = [("density", self._describe_density())] if self._has_thickness else []
-        area = f"{self.area:.4g} {units}²"
+        area = self._with_unit(self.area, power=2)
         if self.picture is not None:
             area += f", {self.picture.is_valid.mean():.0%} of the image"
         figures += [
             ("lines", f"{len(self.lines)}, {self._describe_check()}"),
-            ("projected length", f"{self.total_length:.4g} {units}"),
-            ("removed length", f"{self.removed_length:.4g} {units}"),
+            ("projected length", self._with_unit(self.total_length)),
+            ("removed length", self._with_unit(self.removed_length)),
             ("valid area", area),
         ]
         if self._has_thickness:

@@ -76,6 +76,14 @@ class MicrographCanvas(ZoomCanvas):
         x, y = points[distances.argmin()]
         return float(x), float(y)
 
+    def snap_to_border(self, position: tuple[float, float]) -> tuple[float, float]:
+        """Return a position, moved onto the border of the image if it is next to it."""
+        radius = PICK_RADIUS_PX * self.screen_pixel
+        last = np.array(self._image.shape[::-1]) - 0.5
+        snapped = np.where(np.array(position) < radius, -0.5, position)
+        x, y = np.where(snapped > last - radius, last, snapped)
+        return float(x), float(y)
+
     def _set_limits(self, limits: np.ndarray) -> None:
         super()._set_limits(limits)
         self._show_part()

@@ -259,6 +259,8 @@ class MicrographEditor(CorrectionPanel):
         n_positions = TOOLS[tool].n_positions
         if n_positions == 1:
             position = self._canvas.snap(position, counted_only=tool != "accept")
+        elif tool in ("keep", "exclude"):
+            position = self._canvas.snap_to_border(position)
         ends = self._clicks[-1:] if tool == "draw" else [*self._clicks[:1], *self._clicks[-1:]]
         radius = SAME_CLICK_PX * self._canvas.screen_pixel
         is_closing = any(np.hypot(*np.subtract(position, end)) <= radius for end in ends)
@@ -305,6 +307,6 @@ def _format_figures(lines: ProjectedLines) -> str:
     advice = "" if lines._has_thickness else "<br>It needs <code>edit(thickness=...)</code>."
     return (
         f'<div style="line-height:1.4"><b style="font-size:1.35em">{escape(headline)}</b><br>'
-        f"{len(lines.lines)} lines of {lines.total_length:.4g} {escape(lines.units)}<br>"
-        f"in {lines.area:.3g} {escape(lines.units)}²{advice}</div>"
+        f"{len(lines.lines)} lines of {escape(lines._with_unit(lines.total_length))}<br>"
+        f"in {escape(lines._with_unit(lines.area, power=2))}{advice}</div>"
     )
