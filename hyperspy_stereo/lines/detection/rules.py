@@ -18,7 +18,8 @@ from hyperspy_stereo.lines.detection.second_look import (
 )
 
 # The later networks take bundles and parallel lines for fringes, but the first one is sure of them.
-MIN_CLEAR_PROBABILITY = 0.7  # along the crest of a line that no network can remove
+MIN_CLEAR_PROBABILITY = 0.7  # along the crest of such a line, which stays
+MAX_CLEAR_DOUBT = 2.0  # log odds against it; thickness fringes are as probable, but more doubted
 CLEAR_SIGMA_PX = 8.0
 
 # Traces; lengths are in px of the second look.
@@ -55,7 +56,8 @@ def apply_rules(
         return np.where(is_artefact, 0, line), as_boundary
 
     if second is not None:
-        is_open = ~find_clear_lines(line, threshold)
+        doubt = average_along_lines(second.doubt, line)
+        is_open = ~find_clear_lines(line, threshold) | (doubt >= MAX_CLEAR_DOUBT)
         is_trace = resize_mask(find_traces(second.maps), line.shape) & ~second.in_array
         line, boundary = remove(is_trace & is_open, Cause.TRACE)
         line, boundary = remove(find_look_alikes(line, second.doubt) & is_open, Cause.LOOK_ALIKE)
@@ -84,12 +86,17 @@ def find_traces(second_maps: Maps) -> np.ndarray:
     return np.isin(labels, np.unique(labels[is_long[cores]]))
 
 
-def find_look_alikes(line: np.ndarray, doubt: np.ndarray) -> np.ndarray:
-    """Return where a map of lines shows fringes, curtains or particles, by their log odds."""
+def average_along_lines(doubt: np.ndarray, line: np.ndarray) -> np.ndarray:
+    """Return the mean doubt of the lines near every pixel, in the shape of the map of lines."""
     weights = resized(line, doubt.shape).clip(0, 1) ** 2
     total = gaussian(weights, ALONG_SIGMA_PX)
     mean = gaussian(weights * doubt, ALONG_SIGMA_PX) / (total + 1e-6)
-    of_lines = np.where(line > MIN_LINE_PROBABILITY, resized(mean, line.shape), 0)
+    return resized(mean, line.shape)
+
+
+def find_look_alikes(line: np.ndarray, doubt: np.ndarray) -> np.ndarray:
+    """Return where a map of lines shows fringes, curtains or particles, by their log odds."""
+    of_lines = np.where(line > MIN_LINE_PROBABILITY, average_along_lines(doubt, line), 0)
     return apply_hysteresis_threshold(of_lines, MIN_EDGE_DOUBT, MIN_CORE_DOUBT)
 
 

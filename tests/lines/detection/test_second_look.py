@@ -70,14 +70,15 @@ def test_only_close_parallel_lines_are_an_array():
 
 
 @pytest.mark.parametrize(
-    ("length", "probability", "is_kept"), [(30, 0.6, True), (130, 0.6, False), (130, 0.9, True)]
+    ("length", "probability", "doubt", "is_kept"),
+    [(30, 0.6, 0, True), (130, 0.6, 0, False), (130, 0.9, 1.8, True), (130, 0.9, 3, False)],
 )
-def test_a_long_trace_is_removed_unless_its_line_is_clear(length, probability, is_kept):
+def test_a_long_trace_is_removed_unless_its_line_is_clear(length, probability, doubt, is_kept):
     line, fine_boundary = np.zeros((100, 100), np.float32), np.zeros((150, 150), np.float32)
     line[49:52, 7 : 7 + 2 * length // 3] = probability
     fine_boundary[69:81, 10 : 10 + length] = 1
     nothing = np.zeros_like(line)
-    second = SecondLook((np.zeros_like(fine_boundary), fine_boundary), nothing > 0, nothing)
+    second = SecondLook((np.zeros_like(fine_boundary), fine_boundary), nothing > 0, nothing + doubt)
     maps = second.add_to((line, nothing))
     (new_line, new_boundary), causes = apply_rules(maps, 0.3, second, straight_boundaries=False)
     assert (new_line[50, 17] > 0.5) == is_kept
