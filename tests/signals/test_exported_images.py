@@ -64,7 +64,8 @@ def test_a_strip_does_not_drown_a_picture_of_few_grey_levels(is_above):
 def test_blank_corners_are_no_area_of_the_specimen(fill):
     rotated = ndimage.rotate(GREY, 25, order=1, cval=fill)
     maps = Micrograph(rotated).detect_dislocations("ridge")
-    assert maps.measure().area == pytest.approx(GREY.size, rel=0.03)
+    without_rim = (len(GREY) - 2 * 3) ** 2  # no line is counted within 3 px of a margin
+    assert maps.measure().area == pytest.approx(without_rim, rel=0.02)
 
 
 def test_blank_margins_are_no_volume_of_a_pair():

@@ -86,7 +86,7 @@ def test_removed_lines_are_measured_shown_and_saved(tmp_path):
     assert lines.removed_length > 0.5 * SIDE
     assert "removed as artefacts" in repr(lines)
     assert not (maps.mask() & (maps.attached("removed") == REMOVED_LINE)).any()
-    assert len(maps.plot_overlay().images) == len(maps.plot_overlay(look_alikes=None).images) + 1
+    assert "removed" in [line.get_gid() for line in maps.plot_overlay().lines]
 
     maps.isig[:100].save(tmp_path / "maps.hspy")
     saved = load(tmp_path / "maps.hspy").attached("removed")
