@@ -223,6 +223,8 @@ RELOCATED = {
     "tomography": "engines.tomography",
     "topology.result": "signals.results.topology",
     "warning_classes": "records.warning_classes",
+    "widgets.edit_file": "widgets.editing.edit_file",
+    "widgets.editor_canvas": "widgets.editing.editor_canvas",
 }
 
 

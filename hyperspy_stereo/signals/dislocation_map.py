@@ -425,25 +425,12 @@ class DislocationMap(ViewStack):
         >>> editor.delete((120, 170)).code.splitlines()
         ['editor = maps.edit()', 'editor.delete((120, 170))']
         """
-        from hyperspy_stereo.widgets.line_editor import line_editor
-        from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
+        from hyperspy_stereo.widgets.inspector.opening import open_map_editor
 
         maps = compute_map(self, None) if is_deferred(self) else self
         maps = in_memory(maps) if maps._lazy else maps
-        images = maps.attached("images")
-        if images is None:
-            raise ValueError(
-                "This map does not contain the images that it was made from: make it by "
-                "detect_dislocations(), or correct a network by lines.edit(pair)."
-            )
         given = ", ".join(f"{name}={value!r}" for name, value in settings.items())
-        maker = f"{variable_name(self, 'maps')}.edit({given})"
-        if self.n_views == 1:
-            measurement = maps._measurement(**settings)
-            measurement.check_result()
-            return MicrographEditor(measurement, maker, path)
-        pair = maps._deepcopy_with_new_data(images.reshape(maps.data.shape))
-        return line_editor(maps.reconstruct(**settings), pair, maker, path)
+        return open_map_editor(maps, settings, f"{variable_name(self, 'maps')}.edit({given})", path)
 
     def topology_score(
         self,

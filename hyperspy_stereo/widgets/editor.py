@@ -15,8 +15,8 @@ from hyperspy_stereo.records.warning_classes import (
     WarningLog,
 )
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.correction_panel import CorrectionPanel, Tool
-from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel, Tool
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.stored_lines import are_same_lines
 
 AnyEditor = TypeVar("AnyEditor", bound="Editor")

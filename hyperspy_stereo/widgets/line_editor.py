@@ -24,10 +24,10 @@ from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.cell_output import (
     in_red,
 )
-from hyperspy_stereo.widgets.correction_panel import Tool
-from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
+from hyperspy_stereo.widgets.editing.correction_panel import Tool
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
+from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
 from hyperspy_stereo.widgets.editor import Editor
-from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap

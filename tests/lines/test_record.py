@@ -28,7 +28,7 @@ from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.signals.steps.calibrating import MAY_BE_MIRRORED
 from hyperspy_stereo.signals.steps.crystal.orienting import FLIP_UNKNOWN
-from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 
 SHAPE = (40, 48)
 N_LINES, POINTS_PER_LINE = 9, 12

@@ -29,7 +29,7 @@ from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
 from hyperspy_stereo.series.scans.fitting import _fit_explained
-from hyperspy_stereo.widgets import edit_file
+from hyperspy_stereo.widgets.editing import edit_file
 
 pytestmark = [
     pytest.mark.slow,

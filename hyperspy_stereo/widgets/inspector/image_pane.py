@@ -18,7 +18,7 @@ from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
+from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
 
 WIDTH_PX = 352  # and the greatest height, on a laptop
 ARROW_SIZE_PT = 9.0

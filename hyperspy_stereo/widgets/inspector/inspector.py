@@ -42,8 +42,8 @@ from hyperspy_stereo.signals.results import chosen_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.widgets.correction_panel import Tool
-from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.correction_panel import Tool
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin
 from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type

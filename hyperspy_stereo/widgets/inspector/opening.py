@@ -1,4 +1,4 @@
-"""Which inspector or editor opens a network on its recordings."""
+"""Which inspector or editor opens a network on its recordings, or a map on its images."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ from typing import Any
 
 from hyperspy_stereo.records.provenance import stereo_entry, variable_name
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.signals.dislocation_map import DislocationMap
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.widgets.inspector.segment_inspector import SegmentInspector
 from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 from hyperspy_stereo.widgets.line_editor import LineEditor, line_editor
+from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
 
 
 def open_inspector(
@@ -46,3 +48,21 @@ def open_editor(pair: Any, lines: DislocationNetwork, path: str | Path | None) -
         )
     own, other = variable_name(lines, "lines"), variable_name(pair, "pair")
     return line_editor(lines, pair, f"{own}.edit({other})", path)
+
+
+def open_map_editor(
+    maps: DislocationMap, settings: dict[str, Any], maker: str, path: str | Path | None
+) -> LineEditor | MicrographEditor:
+    """Return the editor of one image or that of a pair, for a map in memory."""
+    images = maps.attached("images")
+    if images is None:
+        raise ValueError(
+            "This map does not contain the images that it was made from: make it by "
+            "detect_dislocations(), or correct a network by lines.edit(pair)."
+        )
+    if maps.n_views == 1:
+        measurement = maps._measurement(**settings)
+        measurement.check_result()
+        return MicrographEditor(measurement, maker, path)
+    pair = maps._deepcopy_with_new_data(images.reshape(maps.data.shape))
+    return line_editor(maps.reconstruct(**settings), pair, maker, path)

@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, WarningLog
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.edit_file import EditFile
+from hyperspy_stereo.widgets.editing.edit_file import EditFile
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo

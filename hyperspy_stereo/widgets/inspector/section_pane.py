@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
-from hyperspy_stereo.widgets.editor_canvas import DRAG_PX
+from hyperspy_stereo.widgets.editing.editor_canvas import DRAG_PX
 from hyperspy_stereo.widgets.inspector.section import draw_section
 
 SIZE_INCH = (4.7, 1.9)

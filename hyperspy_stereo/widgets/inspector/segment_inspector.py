@@ -17,7 +17,7 @@ from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.light_field import stored_volume
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import VOLUME, ViewStack
-from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin
 from hyperspy_stereo.widgets.inspector.evidence import Evidence

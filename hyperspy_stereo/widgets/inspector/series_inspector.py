@@ -36,7 +36,7 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import series_images
 from hyperspy_stereo.widgets.inspector.evidence import Evidence

@@ -22,7 +22,7 @@ from hyperspy_stereo.lines.series.verdicts import (
 )
 from hyperspy_stereo.records.summaries import describe_explained, format_explained
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.edit_file import Edit
+from hyperspy_stereo.widgets.editing.edit_file import Edit
 
 MAX_LISTED_VECTORS = 3
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}

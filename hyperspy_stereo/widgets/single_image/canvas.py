@@ -19,7 +19,7 @@ from hyperspy_stereo.plotting.annotated.counted_lines import (
 )
 from hyperspy_stereo.plotting.overlay import scale_bar
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
-from hyperspy_stereo.widgets.editor_canvas import PX_PER_INCH, ZoomCanvas
+from hyperspy_stereo.widgets.editing.editor_canvas import PX_PER_INCH, ZoomCanvas
 
 MAX_SIZE_PX = np.array([760, 560])  # on the screen; with its tools it fits a laptop's 1280 x 800
 PICK_RADIUS_PX = 10.0  # on the screen

@@ -17,8 +17,8 @@ from hyperspy_stereo.lines.detection.marks.corrections import Corrected
 from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
 from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
-from hyperspy_stereo.widgets.correction_panel import CorrectionPanel, Tool
-from hyperspy_stereo.widgets.edit_file import Edit
+from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel, Tool
+from hyperspy_stereo.widgets.editing.edit_file import Edit
 from hyperspy_stereo.widgets.single_image.canvas import GAINED, LOST, MicrographCanvas
 from hyperspy_stereo.widgets.single_image.file import MicrographEditFile
 from hyperspy_stereo.widgets.view3d import rigid

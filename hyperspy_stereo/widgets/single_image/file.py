@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.widgets.edit_file import FORMAT, VERSION, Edit, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import FORMAT, VERSION, Edit, EditFile
 
 SOURCE = "micrograph"
 MAX_LENGTH_CHANGE = 0.01  # relative, of the lines that the corrections start from

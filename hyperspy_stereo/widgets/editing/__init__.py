@@ -1,0 +1,1 @@
+"""What the editors share: their panel, their canvas and their file of corrections."""
