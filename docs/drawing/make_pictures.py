@@ -20,6 +20,7 @@ import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
 from hyperspy_stereo import DislocationMap, DislocationNetwork, demo
 from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
+from hyperspy_stereo.datasets.boundary_image import PIXEL_NM, paint_boundary_image
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.geometry import apply_affine, invert_affine
 from hyperspy_stereo.geometry import project as project_points
@@ -88,6 +89,22 @@ def first_steps() -> None:
     maps = stereo_pair().detect_dislocations()
     maps.plot_overlay().figure.savefig(HERE / "start_detection.png", dpi=75)
     maps.reconstruct().plot(backend="matplotlib").savefig(HERE / "start_lines.png", dpi=100)
+
+
+def single_image() -> None:
+    """The example of the page on one image, before and after each of its corrections."""
+    image = hyperspy_stereo.Micrograph(paint_boundary_image(), pixel_size=PIXEL_NM)
+    editor = image.detect_dislocations().edit(thickness=150, thickness_error=20)
+    dark_grain = (320, -1), (365, 130), (370, 320), (440, 512), (512, 512), (512, -1)
+    steps = {
+        "as detected": editor.lines,
+        "one mark": editor.reject((397, 260)).lines,
+        "one polygon": editor.exclude(*dark_grain).lines,
+    }
+    figure, axes = plt.subplots(1, 3, figsize=(12, 4.7), layout="constrained")
+    for ax, (title, lines) in zip(axes, steps.items(), strict=True):
+        lines.plot(ax).set_title(f"{title}: {lines._describe_density()}")
+    figure.savefig(HERE / "single_image.png", dpi=80)
 
 
 def simulated_truth() -> None:
@@ -447,6 +464,7 @@ if __name__ == "__main__":
     pages = (
         demo_comparison,
         first_steps,
+        single_image,
         simulated_truth,
         disc,
         gallery,

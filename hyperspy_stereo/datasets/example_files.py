@@ -11,6 +11,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo import datasets  # lazy, so that stored examples need no simulator or pyxem
+from hyperspy_stereo.datasets.boundary_image import PIXEL_NM, paint_boundary_image
 from hyperspy_stereo.datasets.demo_images import copy_demo_field, copy_demo_images
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.files.kinds import FileKind
@@ -26,7 +27,9 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
 
     Parameters
     ----------
-    kind : {"field", "demo_scan", "pair", "images", "scan", "series", "particles", "atoms"}
+    kind : str
+        One of these:
+
         - "field": the subfolder ``nickel_field`` with eight bright-field STEM images of 1.15 µm,
           their patterns and the acquisition table ``notes.csv``; `holder_axis` is 123, and
           `pattern_rotation` is 25.
@@ -39,6 +42,8 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
           at 45, 135, 225 and 315 degrees, of which opposite ones look 3 degrees apart. They show
           a suspension that is 200 nm thick, of particles that attract each other.
         - "atoms": ``platinum.hspy``, the dark-field image of :func:`example_atoms`.
+        - "boundary": ``boundary.hspy``, one painted bright-field image of 1.28 µm with
+          dislocations, a grain boundary and a hole.
     folder : str or path
         Folder for the files, which is made if it is missing.
 
@@ -112,5 +117,6 @@ _SIMULATED: dict[str, tuple[list[str], Callable[[], Sequence[Signal2D]]]] = {
     "scan": (["scan"], lambda: [datasets.example_4dstem("many")[0]]),
     "series": (["nickel_a", "nickel_b", "nickel_c"], lambda: datasets.example_series()[0]),
     "particles": ([f"segment_{number}" for number in range(1, 5)], _simulate_segments),
+    "boundary": (["boundary"], lambda: _as_images(paint_boundary_image()[None], PIXEL_NM)),
     "atoms": (["platinum"], lambda: [datasets.example_atoms()[0]]),
 }

@@ -8,5 +8,6 @@ from .reconstruction_panel import ReconstructionPanel as ReconstructionPanel
 from .reconstruction_pictures import matched_figure as matched_figure
 from .reconstruction_steps import Knobs as Knobs
 from .reconstruction_steps import ReconstructionSteps as ReconstructionSteps
+from .single_image.editor import MicrographEditor as MicrographEditor
 from .specimen_view import plot_specimen as plot_specimen
 from .stereo_explorer import StereoExplorer as StereoExplorer

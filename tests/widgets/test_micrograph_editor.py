@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import AlignmentWarning, DislocationMap, Micrograph
+from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.finding import Decisions, ImageLines
 from hyperspy_stereo.signals.steps.detecting import as_map
@@ -178,3 +179,16 @@ def test_an_image_without_lines_can_be_drawn_on():
     editor = DislocationMap.from_masks(np.zeros((64, 64)), image).edit()
     assert editor.widget is not None
     assert editor.draw((5, 5), (45, 35)).lines.total_length == pytest.approx(50)
+
+
+@pytest.mark.slow
+def test_one_mark_removes_the_boundary_of_the_example_and_a_polygon_only_its_area():
+    editor = Micrograph(paint_boundary_image(), pixel_size=1).detect_dislocations().edit()
+    assert np.vstack(editor.lines.lines)[:, 0].max() > 450
+    marked = editor.reject((397, 260)).lines
+    assert np.vstack(marked.lines)[:, 0].max() < 320
+    assert marked.removed_length == pytest.approx(3 * 535, rel=0.05)  # three fringes
+
+    cut = editor.exclude((400, -1), (400, 512), (512, 512), (512, -1)).lines
+    assert cut.total_length == marked.total_length
+    assert marked.area - cut.area == pytest.approx(112 * 512, rel=0.02)

@@ -56,14 +56,20 @@ class Area:
     excluded: tuple[np.ndarray, ...] = ()
 
     @cached_property
+    def is_chosen(self) -> np.ndarray:
+        """The pixels (H, W) that the polygons leave."""
+        shape = self.detected.shape
+        is_chosen = np.full(shape, not self.kept)
+        for polygon in self.kept:
+            is_chosen |= fill_polygon(polygon, shape)
+        for polygon in self.excluded:
+            is_chosen &= ~fill_polygon(polygon, shape)
+        return is_chosen
+
+    @cached_property
     def is_valid(self) -> np.ndarray:
         """The pixels (H, W) that count."""
-        is_valid, shape = self.detected, self.detected.shape
-        if self.kept:
-            is_valid = is_valid & np.any([fill_polygon(each, shape) for each in self.kept], axis=0)
-        for polygon in self.excluded:
-            is_valid = is_valid & ~fill_polygon(polygon, shape)
-        return is_valid
+        return self.detected & self.is_chosen
 
     @cached_property
     def n_pixels(self) -> int:
@@ -74,7 +80,7 @@ class Area:
         """Return the parts of a line that the polygons leave."""
         if not (self.kept or self.excluded):
             return [line]
-        inside = np.flatnonzero(nearest_values(self.is_valid, line))
+        inside = np.flatnonzero(nearest_values(self.is_chosen, line))
         if len(inside) == len(line):
             return [line]
         return [line[run] for run in runs(inside, np.zeros(len(line))) if len(run) > 1]
