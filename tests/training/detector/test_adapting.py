@@ -121,7 +121,9 @@ def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
     assert narrow.scale == 1
     image, mask = (np.kron(each, np.ones((4, 4))) for each in (image, mask))
     (wide,) = examples.examples_of(labelled_pair(image, image, mask), SHIPPED)
-    assert wide.scale == pytest.approx(5 / 12, rel=0.2)
+    decisions = Micrograph(image).detect_dislocations().metadata.Stereo.Detection.Decisions
+    assert wide.scale == pytest.approx(decisions.scale[0], rel=0.05)
+    assert 1 / 4 < wide.scale < 1 / 2  # lines of 12 px become 3 to 6 px wide
     local, _, line, *_ = wide.layers
     assert local[line == 1].mean() < -1
 
