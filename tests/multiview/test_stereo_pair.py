@@ -14,6 +14,7 @@ from hyperspy_stereo.engines.multiview.cameras import beam_directions, project
 from hyperspy_stereo.engines.multiview.posing.pair import pair_rotations
 from hyperspy_stereo.engines.multiview.stereo_pair import pose_by_lines
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine, rotation_affine
+from hyperspy_stereo.image.margins import blank_margins
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, warnings_of
 from hyperspy_stereo.registration import views as registration
 from hyperspy_stereo.registration.by_lines import NoAgreementError
@@ -100,8 +101,11 @@ def test_the_chain_finds_the_axis_and_the_depths_of_an_inclined_foil(maps, lines
 
 @pytest.mark.slow
 def test_an_oblique_axis_costs_no_area(maps, lines):
-    area = lines.foil_fraction * np.prod(lines.image_shape)
-    assert 0.85 < area / SIDE_PX**2 < 1
+    is_common = ~np.any([blank_margins(image) for image in maps.attached("images")], axis=0)
+    assert 0.85 < is_common.sum() / SIDE_PX**2 < 1
+    # No line is found in a rim of 5 px, which is 7 px wide along a diagonal.
+    without_rim = ndimage.distance_transform_edt(is_common) > 7
+    assert lines.foil_fraction == pytest.approx(without_rim.mean(), rel=0.02)
 
 
 # Each change: of the two images, the view that shows the former left one, and the way back.
