@@ -193,8 +193,10 @@ def _detect_now(
     others = partners(len(views))
     tasks = [dask.delayed(detect)(view, views[n]) for view, n in zip(views, others, strict=True)]
     workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
+    # A thread has a heap of its own, whose freed memory the later steps cannot use.
+    scheduler = "threads" if workers > 1 else "synchronous"
     with progress(show_progressbar, SHORT), shared_threads(workers):
-        return list(dask.compute(*tasks, scheduler="threads", num_workers=workers))
+        return list(dask.compute(*tasks, scheduler=scheduler, num_workers=workers))
 
 
 def _detect_lazily(detect: Detect, views: Any, compares: bool) -> list[Any]:
