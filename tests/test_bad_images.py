@@ -219,8 +219,8 @@ TABLE = {
         ValueError,
         r"\(2, 40, 64\)",
     ),
-    "masks of 0 and 255": (
-        lambda: DislocationMap.from_masks(masks() * 255, pair()),
+    "masks of 0 and 100": (
+        lambda: DislocationMap.from_masks(masks() * 100, pair()),
         ValueError,
         "divide a mask",
     ),

@@ -153,7 +153,7 @@ class ProjectedLines:
     def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
         """Show the counted and the removed lines and the excluded area on the image.
 
-        The lines are vector graphics, so that ``ax.figure.savefig("lines.pdf")`` suits a paper.
+        The lines are vector graphics, so that the figure, saved as PDF, suits a paper.
 
         Parameters
         ----------

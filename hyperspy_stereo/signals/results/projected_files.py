@@ -34,9 +34,9 @@ def write_archive(result: ProjectedLines, path: Path) -> Path:
         arrays[f"sizes_of_{name}"] = np.array([len(line) for line in lines], int)
     if result.picture is not None:
         arrays |= result.picture._asdict()
-    with io.BytesIO() as archive:
-        np.savez_compressed(archive, metadata=json.dumps(description), **arrays)
-        return write_file(path, archive.getvalue())
+    with io.BytesIO() as buffer:
+        np.savez_compressed(buffer, metadata=json.dumps(description), **arrays)
+        return write_file(path, buffer.getvalue())
 
 
 def read_archive(path: str | Path) -> dict[str, Any]:

@@ -81,6 +81,9 @@ def find_holes(image: np.ndarray, is_valid: np.ndarray | None = None) -> np.ndar
     labels, n_areas = ndimage.label(_close(plateaus, WINDOW_PX))
     foil_level = np.median(smooth[is_foil])
     is_detail = np.abs(detail) > max(MIN_DETAIL * contrast, MIN_DETAIL_SIGMAS * noise)
+    # A plateau is foil if lines lie in another one of the same level.
+    interiors = ndimage.minimum_filter(labels > 0, WINDOW_PX + 2 * EDGE_PX + 2) & has_window
+    is_level_of_foil = np.count_nonzero(is_detail & interiors) > MAX_DETAIL_PX
     for number in range(1, n_areas + 1):
         area = labels == number
         inside = ndimage.minimum_filter(area, WINDOW_PX + 2) & has_window
@@ -92,7 +95,7 @@ def find_holes(image: np.ndarray, is_valid: np.ndarray | None = None) -> np.ndar
         is_distinct = is_sharp and similar_fraction <= MAX_SIMILAR_FRACTION
         quartiles = np.quantile(local_mean[inside], [0.25, 0.75])
         is_level = np.ptp(quartiles) < max(MAX_PLATEAU_RANGE * contrast, noise / 2)
-        is_plateau = is_level and area.mean() >= MIN_PLATEAU_FRACTION
+        is_plateau = is_level and area.mean() >= MIN_PLATEAU_FRACTION and not is_level_of_foil
         far_inside = ndimage.minimum_filter(inside, 2 * EDGE_PX + 1)
         if (is_distinct or is_plateau) and is_detail[far_inside].sum() <= MAX_DETAIL_PX:
             is_fading = smooth > level - FADING_FRACTION * (level - foil_level)
