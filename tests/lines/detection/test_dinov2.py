@@ -6,6 +6,8 @@ import sys
 import numpy as np
 import pytest
 
+from hyperspy_stereo import Micrograph
+from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.marks import dinov2
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances
 from hyperspy_stereo.lines.detection.pieces import Pieces
@@ -128,3 +130,13 @@ def test_the_real_model_tells_a_grain_boundary_from_dislocations(model):
     pieces = make_pieces([*boundary, *arcs], [1.0, -1.0, -1.0, -1.0, -1.0, -1.0])
     is_artefact = dinov2.find_artefact_pieces(image.astype(np.float32), pieces, 1.0, model, None)
     assert is_artefact.tolist() == [False, True, True, False, False, False]  # the first is removed
+
+
+@pytest.mark.slow
+def test_the_detection_removes_the_fringes_of_a_boundary_and_names_the_cause(model):
+    image = Micrograph(paint_boundary_image()[:320, 150:], pixel_size=1)
+    lines = image.detect_dislocations(artefacts="dinov2").measure()
+    assert lines.total_length > 400
+    assert lines.removed_length > 700  # of three fringes that are 330 px long
+    assert "artefact by DINOv2" in lines.removed_causes
+    assert "DINOv2" in lines.methods
