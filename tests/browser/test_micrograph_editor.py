@@ -13,7 +13,7 @@ EDITOR = f"""
 import json, sys
 sys.path.insert(0, {str(Path(__file__).parents[2])!r})
 from tests.widgets.marked_image import draw_map
-editor = draw_map().edit("edits.json", thickness=100)
+editor = draw_map().edit("one_image_edits.json", thickness=100)
 editor
 """
 RESULT = "print(json.dumps([len(editor.lines.lines), editor.lines.density, len(editor.history)]))"
