@@ -27,8 +27,9 @@ def click(page, position):
 def open_editor(lab, browser, name):
     page = browser.page(LAPTOP)
     lab.open(page, [EDITOR, RESULT], name)
+    page.ask("jupyterapp.shell.activateById('filebrowser')")  # which leaves the least room
     run(page, 0, 180)
-    page.until(f"{IMAGE}?.clientWidth > 500")
+    page.until(f"{IMAGE}?.clientWidth > 500 && {WHOLE}.scrollWidth <= {WHOLE}.clientWidth")
     page.ask(f"{WHOLE}.scrollIntoView({{block: 'center'}})")
     settled(page, page.box(IMAGE))
     return page

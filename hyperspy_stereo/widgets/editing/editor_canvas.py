@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 from matplotlib.collections import LineCollection
+from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.editing import REACH
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image, stretch
@@ -15,8 +16,10 @@ from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 
 WIDTH_INCH = 5.2
 PX_PER_INCH = 100  # of the page, whatever the screen makes of them
+GAINED, LOST = OKABE_ITO["sky"], "#FF1F3D"  # the lines that a mark has just changed
 ZOOM_STEP = 1.4
 MIN_FIELD_PX = 24.0
+PICK_RADIUS_PX = 10.0  # on the screen
 DRAG_PX = 4.0  # on the screen: a press that moves farther pans, and is no click
 
 
@@ -42,6 +45,18 @@ class ZoomCanvas:
         canvas.mpl_connect("motion_notify_event", self._moved)
         canvas.mpl_connect("scroll_event", self._scrolled)
         return canvas
+
+    @property
+    def screen_pixel(self) -> float:
+        """The size of a pixel of the screen, in px of the image."""
+        return float(np.ptp(self.ax.get_xlim())) / (self.figure.get_figwidth() * PX_PER_INCH)
+
+    def snap_to_border(self, position: ArrayLike) -> np.ndarray:
+        """Return a position (2,), moved onto the border of the image if it is next to it."""
+        radius = PICK_RADIUS_PX * self.screen_pixel
+        first, last = np.sort(self._whole).T
+        snapped = np.where(np.less(position, first + radius), first, position)
+        return np.where(snapped > last - radius, last, snapped)
 
     def resize(self, factor: float) -> None:
         """Enlarge the figure and its widget by a factor."""

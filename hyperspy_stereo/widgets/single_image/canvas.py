@@ -18,12 +18,17 @@ from hyperspy_stereo.plotting.annotated.counted_lines import (
     to_grey_levels,
 )
 from hyperspy_stereo.plotting.overlay import scale_bar
-from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
-from hyperspy_stereo.widgets.editing.editor_canvas import PX_PER_INCH, ZoomCanvas
+from hyperspy_stereo.plotting.style import new_figure
+from hyperspy_stereo.widgets.editing.editor_canvas import (
+    GAINED,
+    LOST,
+    PICK_RADIUS_PX,
+    PX_PER_INCH,
+    ZoomCanvas,
+)
 
 MAX_SIZE_PX = np.array([760, 560])  # on the screen; with its tools it fits a laptop's 1280 x 800
-PICK_RADIUS_PX = 10.0  # on the screen
-GAINED, LOST = OKABE_ITO["sky"], "#FF1F3D"
+MIN_WIDTH_PX = 300
 
 
 class MicrographCanvas(ZoomCanvas):
@@ -40,6 +45,7 @@ class MicrographCanvas(ZoomCanvas):
         ax.set_autoscale_on(False)
         super().__init__(ax, scale_bar(ax, image.shape, pixel_size, units), pixel_size, units)
 
+        self._usual_width_px = figure.get_figwidth() * PX_PER_INCH
         self._image = fill_missing(image)
         self._greys: dict[int, np.ndarray] = {}  # by their binning
         self._is_valid = np.ones(image.shape, bool)
@@ -49,10 +55,13 @@ class MicrographCanvas(ZoomCanvas):
         (self._clicks,) = ax.plot([], [], "o-", color="white", ms=4, lw=1, path_effects=outlined)
         self._show_part()
 
-    @property
-    def screen_pixel(self) -> float:
-        """The size of a pixel of the screen, in px of the image."""
-        return float(np.ptp(self.ax.get_xlim())) / (self.figure.get_figwidth() * PX_PER_INCH)
+    def fit_into(self, max_width_px: float) -> None:
+        """Make the image narrower than its usual size where the page has less room."""
+        width = min(max(max_width_px, MIN_WIDTH_PX), self._usual_width_px)
+        factor = width / (self.figure.get_figwidth() * PX_PER_INCH)
+        if not np.isclose(factor, 1):
+            self.resize(float(factor))
+            self._show_part()
 
     def show(
         self, layers: Sequence[Sequence[np.ndarray]], is_valid: np.ndarray, clicks: list[Any]
@@ -74,14 +83,6 @@ class MicrographCanvas(ZoomCanvas):
         if distances.min(initial=np.inf) > PICK_RADIUS_PX * self.screen_pixel:
             return position
         x, y = points[distances.argmin()]
-        return float(x), float(y)
-
-    def snap_to_border(self, position: tuple[float, float]) -> tuple[float, float]:
-        """Return a position, moved onto the border of the image if it is next to it."""
-        radius = PICK_RADIUS_PX * self.screen_pixel
-        last = np.array(self._image.shape[::-1]) - 0.5
-        snapped = np.where(np.array(position) < radius, -0.5, position)
-        x, y = np.where(snapped > last - radius, last, snapped)
         return float(x), float(y)
 
     def _set_limits(self, limits: np.ndarray) -> None:

@@ -17,9 +17,11 @@ from hyperspy_stereo.lines.detection.marks.corrections import Corrected
 from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
 from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
-from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel, Tool
+from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, CorrectionPanel, Tool
 from hyperspy_stereo.widgets.editing.edit_file import Edit
-from hyperspy_stereo.widgets.single_image.canvas import GAINED, LOST, MicrographCanvas
+from hyperspy_stereo.widgets.editing.editor_canvas import GAINED, LOST
+from hyperspy_stereo.widgets.editing.room import Room
+from hyperspy_stereo.widgets.single_image.canvas import MicrographCanvas
 from hyperspy_stereo.widgets.single_image.file import MicrographEditFile
 from hyperspy_stereo.widgets.view3d import rigid
 
@@ -27,7 +29,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-ANY_NUMBER = 0  # of positions
 TOOLS = {
     "reject": Tool("Click a false line. All that look like it are removed too.", 1),
     "accept": Tool("Click a true line, also a purple one. All that look like it count too.", 1),
@@ -40,6 +41,7 @@ TOOLS = {
 CONFIRM = "confirm"
 SAME_CLICK_PX = 7.0  # on the screen, within which a click closes a polygon or ends a line
 SIDE_WIDTH_PX, BUTTON_WIDTH_PX = 272, 86
+GAPS_PX = 16  # around the image
 LEGEND = {
     "━ counted": COUNTED,
     "━ removed": REMOVED,
@@ -66,7 +68,7 @@ class MicrographEditor(CorrectionPanel):
     ----------
     lines : ProjectedLines
         As corrected so far, with their density.
-    widget : ipywidgets.HBox
+    widget : ipywidgets.VBox
         The image beside its tools.
 
     Examples
@@ -177,8 +179,8 @@ class MicrographEditor(CorrectionPanel):
         """Repeat the corrections of a file; those that fit no line any more stay in it."""
         edits, has_same_lines = file.read_edits()
         for edit in edits:
-            n_positions = TOOLS[edit.tool].n_positions if edit.tool in TOOLS else None
-            if edit != Edit(CONFIRM, ()) and n_positions not in (ANY_NUMBER, len(edit.positions)):
+            is_known = edit.tool in TOOLS and TOOLS[edit.tool].takes(len(edit.positions))
+            if not is_known and edit != Edit(CONFIRM, ()):
                 raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
             try:
                 self._steps.append(self._make_step(edit.tool, edit.positions))
@@ -244,9 +246,11 @@ class MicrographEditor(CorrectionPanel):
         wrapping = {"flex_flow": "row wrap"}
         rows = [self._figures, self._tool, widgets.HBox(buttons, layout=wrapping)]
         rows += [widgets.HTML(" &nbsp; ".join(keys)), self._status]
-        side = widgets.VBox(rows, layout={"width": f"{SIDE_WIDTH_PX}px", "margin": "0 0 0 8px"})
+        side = widgets.VBox(rows, layout=rigid(SIDE_WIDTH_PX) | {"margin": "0 0 0 8px"})
         self._refresh()
-        return widgets.HBox([self._canvas.live(self._click), side], layout=wrapping)
+        canvas, room = self._canvas, Room()
+        room.observe(lambda _: canvas.fit_into(room.size[0] - SIDE_WIDTH_PX - GAPS_PX), "size")
+        return widgets.VBox([widgets.HBox([canvas.live(self._click), side]), room])
 
     def _choose_tool(self, _: Any) -> None:
         self._clicks = []
@@ -260,7 +264,7 @@ class MicrographEditor(CorrectionPanel):
         if n_positions == 1:
             position = self._canvas.snap(position, counted_only=tool != "accept")
         elif tool in ("keep", "exclude"):
-            position = self._canvas.snap_to_border(position)
+            position = tuple(self._canvas.snap_to_border(position).tolist())
         ends = self._clicks[-1:] if tool == "draw" else [*self._clicks[:1], *self._clicks[-1:]]
         radius = SAME_CLICK_PX * self._canvas.screen_pixel
         is_closing = any(np.hypot(*np.subtract(position, end)) <= radius for end in ends)
