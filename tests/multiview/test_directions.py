@@ -108,15 +108,18 @@ def test_mirrored_patterns_are_flipped(finder):
 
 
 @pytest.mark.parametrize(
-    ("coverage", "is_corrected", "words"),
+    ("coverage", "gains", "is_corrected", "words"),
     [
-        (0.96, True, "counted anticlockwise"),
-        (0.86, False, "directions are kept"),
-        (0.81, False, ""),
+        (0.96, (0.2, 0.3), True, "counted anticlockwise"),
+        (0.86, (0.2, 0.3), False, "directions are kept"),
+        (0.81, (0.2, 0.3), False, ""),
+        (0.81, (0.0, 0.5), True, "counted anticlockwise"),
+        (0.96, (0.0, 0.05), False, "directions are kept"),  # no better than one depth
+        (0.96, (0.5, 0.0), False, ""),
     ],
 )
 def test_the_traced_lines_tell_mirrored_notes_where_the_axis_is_unsure(
-    finder, monkeypatch, coverage, is_corrected, words
+    finder, monkeypatch, coverage, gains, is_corrected, words
 ):
     unsure = finder(NOTES.anticlockwise(-NOTES.beta_sign), margin=0.5)
     unsure.recorded.images = None
@@ -128,6 +131,10 @@ def test_the_traced_lines_tell_mirrored_notes_where_the_axis_is_unsure(
         return geometry
 
     monkeypatch.setattr(placing, "reconstruct_geometry", trace)
+    gain_by_coverage = dict(zip((0.8, coverage), gains, strict=True))
+    monkeypatch.setattr(
+        placing.Attempt, "measure_gain", lambda attempt: (gain_by_coverage[attempt.coverage], 0.1)
+    )
     monkeypatch.setattr(placing, "measure_axis_error", lambda _: 0.0)
     monkeypatch.setattr(placing, "replace", lambda geometry, **_: geometry)
     unsure = replace(unsure, detect=lambda: None)

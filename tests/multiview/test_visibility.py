@@ -18,6 +18,7 @@ from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility import arrangement
 from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.sides import measure_agreement
 from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
 
 REFLECTIONS = [(2, 0, 0), (1, 1, -1), (-1, 1, -1), (0, -2, 0)]
@@ -184,3 +185,10 @@ def test_glide_planes_tell_a_crystal_from_its_twin():
         assert np.allclose(chosen.crystal_to_foil, TO_FOIL)
         assert chosen.foils == [true]
         assert choose_twin(replace(geometry, lines=geometry.lines[:1]), noted) is noted
+
+
+def test_pairs_of_reflections_that_disagree_widen_the_error_of_the_sides():
+    votes = np.full((200, 3), 0.5)
+    _, consistent = measure_agreement(votes)
+    ratio, scattered = measure_agreement(votes * (1, 1, -1))
+    assert ratio / consistent > 5 and ratio / scattered < 1

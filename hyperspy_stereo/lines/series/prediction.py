@@ -14,6 +14,7 @@ from hyperspy_stereo.records.warning_classes import CalibrationWarning
 CHECK = "The cross-validation"  # begins a warning
 MIN_IMAGES = 3  # two give the depths, and the third tests them
 MIN_POINTS = 20  # in all images together, for a verdict
+MIN_LINES_FOR_GAIN = 5  # in all images together, whose scatter gives an error
 MIN_POINTS_PER_IMAGE = 8  # for the distance of one image
 # Of the distance from the prediction to the distance from a flat network.
 PASSING_RATIO = 0.7
@@ -126,6 +127,22 @@ class Prediction:
 
     def __repr__(self) -> str:
         return f"<Cross-validation, {describe_prediction(self)}>"
+
+
+def measure_gain(prediction: Prediction) -> tuple[float, float]:
+    """Return how much nearer the images show their lines to the prediction than to the baseline.
+
+    The gain is from -1 to 1, and comes with its standard error. The points of one line in one
+    image err alike, so that they count as one sample.
+    """
+    to_predicted = distances_from_seen(prediction, prediction.predicted)
+    to_flat = distances_from_seen(prediction, prediction.flat)
+    contrasts = (to_flat - to_predicted) / (to_flat + to_predicted + 1e-9)
+    _, line, n_points = np.unique(prediction.line, return_inverse=True, return_counts=True)
+    if len(n_points) < MIN_LINES_FOR_GAIN:
+        return 0.0, np.inf
+    of_lines = np.bincount(line, contrasts) / n_points
+    return float(of_lines.mean()), float(of_lines.std(ddof=1) / np.sqrt(len(of_lines)))
 
 
 def _judge(prediction: Prediction) -> tuple[bool | None, str]:

@@ -23,10 +23,26 @@ def weigh_sides(by_reflection: np.ndarray, likeliest: np.ndarray) -> np.ndarray:
     votes = np.tanh(by_reflection[likeliest, :, np.arange(len(likeliest))] / FULL_VOTE)
     first, second = np.triu_indices(votes.shape[1], 1)
     agreement = votes[:, first] * votes[:, second]
-    expected = np.sum(agreement**2) + 1e-12
+    ratio, error = measure_agreement(agreement)
     weight = min(
-        np.interp(agreement.sum() / np.sqrt(expected), AGREEMENT_SIGMAS, (MIN_WEIGHT, 1)),
-        np.interp(agreement.sum() / expected, AGREEMENT_RATIOS, (MIN_WEIGHT, 1)),
+        np.interp(ratio / error, AGREEMENT_SIGMAS, (MIN_WEIGHT, 1)),
+        np.interp(ratio, AGREEMENT_RATIOS, (MIN_WEIGHT, 1)),
     )
     of_positive = weight * by_reflection.sum(axis=1).T
     return np.hstack([of_positive, -of_positive])
+
+
+def measure_agreement(products: np.ndarray) -> tuple[float, float]:
+    """Return the agreement of votes over the expected one, and its standard error.
+
+    The `products` (M, P) are those of the votes of M segments under P pairs of reflections. A
+    lopsidedness that has nothing to do with g·b shifts all votes of a pair alike, so that more
+    segments do not average it out. The error therefore grows with the scatter between the pairs,
+    by their Birge ratio.
+    """
+    expected = np.sum(products**2, axis=0) + 1e-12
+    ratios = products.sum(axis=0) / expected
+    ratio = float(products.sum() / (expected.sum() + 1e-12))
+    chi2 = np.sum(expected * (ratios - ratio) ** 2)
+    reduced_chi2 = chi2 / max(len(expected) - 1, 1)
+    return ratio, float(np.sqrt(max(reduced_chi2, 1.0) / (expected.sum() + 1e-12)))
