@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.job import Job, checked_scan
+from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.image.modes import MODES
 from hyperspy_stereo.series.reading.sheets.cells import read_number
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
@@ -125,7 +126,8 @@ class NotedSeries:
             raise ValueError(
                 "--refine needs the semi-angle of the probe: give --convergence-angle, in mrad."
             )
-        arguments = self.options | list_arguments(self.rows)
+        is_hexagonal = jobs[0].crystal is not None and crystal(jobs[0].crystal).hexagonal
+        arguments = self.options | list_arguments(self.rows, is_hexagonal)
         arguments["points"] = find_saved_points(self.table)
         arguments.setdefault("g_azimuth", [None] * len(signals))  # so that scans may be summed
         if self.rectangle and has_pixel_size(signals[0]):  # else the series asks for that size

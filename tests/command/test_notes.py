@@ -181,3 +181,13 @@ def test_the_files_fill_empty_cells_and_typed_values_win(run):
 def test_what_is_missing_is_asked_for(run, capsys, arguments, table, words):
     assert run(*arguments, table=table) == 2
     assert words in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("cell", "cubic", "hexagonal"),
+    [("11.0", (0, 1, 1), (1, 1, -2, 0)), ("200.0", (2, 0, 0), (2, 0, 0))],
+)
+def test_a_dot_is_the_third_index_only_in_a_hexagonal_crystal(tmp_path, cell, cubic, hexagonal):
+    (tmp_path / "notes.csv").write_text(f"file,g\na.tif,{cell}\n")
+    (row,) = read_notes_table(tmp_path / "notes.csv")
+    assert row.g == cubic and row.read_as_hexagonal().g == hexagonal

@@ -34,6 +34,7 @@ def notes_of(g, arrows=None, zone_axis=None, material=NICKEL):
         (["g = 1-11", None, (2, 0, 0), ""], [(1, -1, 1), None, (2, 0, 0), None]),
         (np.array(["(1 1 −2 0)", "0002"]), [(1, 1, -2, 0), (0, 0, 0, 2)]),
         ("1,-1,1", (1, -1, 1)),
+        (["11.0", "00.2", "1-1.1"], [(1, 1, -2, 0), (0, 0, 0, 2), (1, -1, 0, 1)]),
         (("1", "-1", "1"), ("1", "-1", "1")),
         ((2, 0, 0), (2, 0, 0)),
     ],
@@ -92,6 +93,15 @@ def test_families_are_doubted_only_where_their_members_matter():
     gan = crystal("GaN")
     notes = notes_of([(0, 0, 0, 2), (1, 1, -2, 0)], material=gan)
     assert object_to_indices(notes, gan, np.eye(3), np.ones((5, 2))) is None
+
+
+def test_a_lost_minus_among_reflections_of_one_zone_is_named():
+    one_zone = [(2, 0, 0), (1, 1, -1), (1, -1, 1), (0, 2, -2)]
+    assert object_to(one_zone) is None
+    typed = [(2, 0, 0), (1, 1, -1), (1, 1, 1), (0, 2, -2)]
+    unjudged = np.zeros((5, 4))
+    objection = object_to_indices(notes_of(typed), NICKEL, VECTORS, unjudged)
+    assert "one zone" in objection.cause and "image 3 had g" in objection.cause
 
 
 def test_arrows_confirm_or_refute_the_members():

@@ -201,7 +201,7 @@ def index_patterns(
     """
     material = look_up(crystal)
     if is_folder(patterns) or is_table(patterns):
-        noted = read_pattern_arguments(patterns)
+        noted = read_pattern_arguments(patterns, material.hexagonal)
         patterns = noted["patterns"]
         holder_angles = noted.get("holder_angles") if holder_angles is None else holder_angles
         mode = noted.get("mode") if mode is None else mode

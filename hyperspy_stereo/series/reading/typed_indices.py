@@ -17,7 +17,7 @@ from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading.sheets.cells import plain_text, read_indices
+from hyperspy_stereo.series.reading.sheets.cells import DOTTED, plain_text, read_indices
 
 MIN_RUN_TOGETHER = 100  # a number from which its digits are indices that lack their commas
 EXAMPLES = "tuples such as (1, -1, 1), or texts such as '1-11' and '1 -1 1'"
@@ -42,7 +42,7 @@ def read_typed_indices(value: Any, key: str) -> Any:
             f"Give {EXAMPLES}."
         )
     texts = [each for each in entries if isinstance(each, str)]
-    if all(ONE_INDEX.fullmatch(text) for text in texts):
+    if all(ONE_INDEX.fullmatch(text) and not DOTTED.fullmatch(text.strip()) for text in texts):
         return value
     return [_read_text(each, key) if isinstance(each, str) else each for each in entries]
 

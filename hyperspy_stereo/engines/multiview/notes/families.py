@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import laue_operations
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
@@ -98,7 +98,33 @@ def object_to_indices(
         return Objection("a g is not normal to its zone axis", is_refuted=False)
     if are_families:
         return Objection("all are written like the names of their families", is_refuted=False)
-    return None
+    return _object_to_zones(notes, families, crystal)
+
+
+def _object_to_zones(
+    notes: Notes, families: list[np.ndarray], crystal: Crystal
+) -> Objection | None:
+    """Return a doubt if a reflection without a minus is all that keeps them from one zone.
+
+    Images without tilts are mostly taken near one zone axis. Noted zone axes say otherwise.
+    """
+    if np.linalg.matrix_rank(notes.g) < 3 or notes.zone_axis.any(axis=1).all():
+        return None
+    suspects = []
+    for index, (hkl, family) in enumerate(zip(notes.g, families, strict=True)):
+        is_same = (notes.g == hkl).all(axis=1)
+        others = notes.g[~is_same]
+        in_zone = [each for each in family if np.linalg.matrix_rank([*others, each]) == 2]
+        if hkl.min() >= 0 and in_zone:
+            label = plane_label(in_zone[0].tolist(), crystal.hexagonal)
+            suspects.append(f"{notes.names[index]} had g = {label}")
+    if not suspects:
+        return None
+    cause = (
+        f"they are not of one zone, but would be if {', or if '.join(suspects)} (for images near "
+        "several zone axes, give zone_axis)"
+    )
+    return Objection(cause, is_refuted=False)
 
 
 def list_family(hkl: np.ndarray, crystal: Crystal) -> np.ndarray:
@@ -117,7 +143,7 @@ def count_unfit_lines(
     for reflections, of_image in zip(choices, visibility.T, strict=True):
         expected = np.where(np.abs(reflections @ candidates.T) > MIN_VISIBLE_G_DOT_B, 1, -1)
         agrees = expected[:, None] * of_image[:, None] >= 0
-        is_allowed = (is_allowed[:, None] & agrees).reshape(-1, *is_allowed.shape[1:])
+        is_allowed = np.concatenate(is_allowed[:, None] & agrees)
         n_unfit = np.count_nonzero(~is_allowed.any(axis=2), axis=1)
         is_allowed = is_allowed[np.argsort(n_unfit, kind="stable")[:N_KEPT_INDEXINGS]]
     return int(n_unfit.min())

@@ -40,7 +40,9 @@ from hyperspy_stereo.signals.steps.settings.modes import checked_modes
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 
-def open_series(sources: Any, notes: Any, given: OperatorNotes) -> tuple[list[Any], OperatorNotes]:
+def open_series(
+    sources: Any, notes: Any, given: OperatorNotes, hexagonal: bool = False
+) -> tuple[list[Any], OperatorNotes]:
     """Return the signals of ``reconstruct_series``, and its arguments completed by the notes."""
     sources, rows = _pair_with_rows(sources, notes)
     modes = checked_modes(given.mode, len(rows))
@@ -54,7 +56,7 @@ def open_series(sources: Any, notes: Any, given: OperatorNotes) -> tuple[list[An
     signals = [open_row(source, row) for source, row in zip(sources, rows, strict=True)]
     from_table = {
         name: values
-        for name, values in list_arguments(rows).items()
+        for name, values in list_arguments(rows, hexagonal).items()
         if getattr(given, name) is None or name == "mode"
     }
     return signals, replace(given, **from_table)
@@ -111,8 +113,10 @@ def open_row(source: Any, row: NotesRow, scan_shape: Sequence[int] | None = None
     return signal
 
 
-def list_arguments(rows: Sequence[NotesRow]) -> dict[str, Any]:
+def list_arguments(rows: Sequence[NotesRow], hexagonal: bool = False) -> dict[str, Any]:
     """Return the arguments of ``reconstruct_series`` whose columns are not empty."""
+    if hexagonal:
+        rows = [row.read_as_hexagonal() for row in rows]
     patterns = {path: open_pattern(path) for path in {row.pattern for row in rows}}
     tilts = [(row.alpha, row.beta) for row in rows]
     columns: dict[str, list[Any]] = {
@@ -126,12 +130,12 @@ def list_arguments(rows: Sequence[NotesRow]) -> dict[str, Any]:
     return {name: cells for name, cells in columns.items() if any(c is not None for c in cells)}
 
 
-def read_pattern_arguments(source: Any) -> dict[str, Any]:
+def read_pattern_arguments(source: Any, hexagonal: bool = False) -> dict[str, Any]:
     """Return the arguments of ``index_patterns`` that a folder or a table of notes gives."""
     folder = Path(source) if is_folder(source) else None
     table = source if folder is None else find_notes(folder)
     rows = draft_patterns(Path(source)) if table is None else read_notes_table(table, folder)
-    arguments = list_arguments(rows)
+    arguments = list_arguments(rows, hexagonal)
     if "patterns" not in arguments:
         raise ValueError(
             f"No pattern was found for {source if folder else 'the table'}. In an acquisition "

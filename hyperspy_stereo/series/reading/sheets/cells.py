@@ -12,6 +12,7 @@ DASHES = re.compile("[\u2010-\u2015\u2212]")
 INVISIBLE = re.compile("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]")
 # A digit under a combining bar, after a macron or an overline, or in LaTeX.
 BARRED = re.compile(r"(\d)[\u0304\u0305]|[\u00af\u203e](\d)|\\(?:bar|overline)\s*\{?(\d)\}?")
+DOTTED = re.compile(r"(-?\d) ?(-?\d) ?[.·*] ?(-?\d)")
 WHOLE_DECIMAL = re.compile(r"(-?\d+)[.,]00?")  # a spreadsheet writes 200 as 200.0
 
 
@@ -31,9 +32,15 @@ def read_number(text: str) -> float:
 
 
 def read_indices(text: str) -> tuple[int, ...]:
-    """Read indices such as 1,-1,0 or [1 -1 0]; single digits need nothing between them: 1-10."""
+    """Read indices such as 1,-1,0 or [1 -1 0]; single digits need nothing between them: 1-10.
+
+    A dot stands for the third of four hexagonal indices, so that 11.0 is 11-20.
+    """
     text = BARRED.sub(lambda match: f"-{match[match.lastindex or 0]}", text)
     text = plain_text(text).strip("()[]{}<>⟨⟩$ ")
+    if dotted := DOTTED.fullmatch(text):
+        h, k, last = map(int, dotted.groups())
+        return h, k, -h - k, last
     parts = re.split(r"[\s,;]+", text)
     if len(parts) == 1 and re.fullmatch(r"(-[1-9]|\d)+", text):  # -0 is part of a date
         parts = re.findall(r"-?\d", text)
@@ -42,10 +49,15 @@ def read_indices(text: str) -> tuple[int, ...]:
     return tuple(map(int, parts))
 
 
-def read_index_cell(text: str) -> tuple[int, ...]:
-    """Read indices from a cell that a spreadsheet may have taken for a number: 11 is 011."""
+def read_index_cell(text: str, hexagonal: bool = False) -> tuple[int, ...]:
+    """Read indices from a cell that a spreadsheet may have taken for a number: 11 is 011.
+
+    So is 11.0, unless the crystal is `hexagonal`.
+    """
     number = plain_text(text)
-    if match := WHOLE_DECIMAL.fullmatch(number):
+    if hexagonal and re.fullmatch(r"\d\.\d", number):  # 00.2 has lost its first zero
+        return read_indices(f"0{number}")
+    if (match := WHOLE_DECIMAL.fullmatch(number)) and not (hexagonal and DOTTED.fullmatch(number)):
         text = number = match[1]
     return read_indices(number.zfill(3) if number.isdecimal() else text)
 

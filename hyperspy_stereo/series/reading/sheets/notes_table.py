@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import re
 import warnings
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -63,6 +64,19 @@ class NotesRow:
     frame: int | None = None
     scan_rotation: float | None = None
     image_rotation: float | None = None
+    index_cells: Mapping[str, str] = field(default_factory=dict, compare=False)  # as typed
+
+    def read_as_hexagonal(self) -> NotesRow:
+        """Return the row with its `g` and `zone_axis` read for a hexagonal crystal."""
+        indices: dict[str, Any] = {}
+        for name, cell in self.index_cells.items():
+            indices[name] = read_index_cell(cell, hexagonal=True)
+            if re.fullmatch(r"\d\d", number := plain_text(cell)):
+                _warn(
+                    f"{self.place} has the indices {number}, which are read as 0{number}. If a "
+                    f"spreadsheet has made that of {number}.0, write all four indices with blanks."
+                )
+        return replace(self, **indices)
 
 
 class Position(NamedTuple):
@@ -302,7 +316,12 @@ def _read_row(
             is_date = DATE.match(cell.casefold())
             cause = " A spreadsheet may have made a date of it." if is_date else ""
             raise ValueError(f"{fact}.{cause} {request}") from None
-    return NotesRow(place, **values)
+    index_cells = {
+        COLUMNS[name].field: cells[columns[name].number]
+        for name in ("g", "zone axis")
+        if COLUMNS[name].field in values
+    }
+    return NotesRow(place, **values, index_cells=index_cells)
 
 
 def _read_cell(cell: str, name: str, unit: str, folders: list[Path]) -> Any:
@@ -310,7 +329,8 @@ def _read_cell(cell: str, name: str, unit: str, folders: list[Path]) -> Any:
     if COLUMNS[name].units:
         return _read_quantity(cell, COLUMNS[name], unit)
     if name in ("g", "zone axis"):
-        return read_index_cell(cell)
+        # Only a hexagonal crystal has a use for 0.2, and any other refuses its four indices.
+        return read_index_cell(cell, hexagonal=not plain_text(cell).endswith("0"))
     if name == "file" or (name == "pattern" and FILE_SUFFIX.search(cell)):
         return _find_file(cell, folders)
     if name == "detector":
