@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import networkx as nx
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystallography.structure.nodes import find_skeleton, list_crossings
+from hyperspy_stereo.crystallography.structure.nodes import Skeleton, find_skeleton, list_crossings
 from hyperspy_stereo.crystallography.structure.shapes import describe_path, judge_points
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.line_set import LineSet
-from hyperspy_stereo.lines.series.nodes import UNRESOLVED, is_unresolved
+from hyperspy_stereo.lines.series.nodes import UNRESOLVED, find_cuts, find_forks, is_unresolved
 from hyperspy_stereo.lines.series.record import is_by_geometry
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 
+CUT = "cut"
 RIM_PX = 4.0  # within which a line ends at the edge of the images
 SURFACE_FRACTION = 0.12  # of the thickness: images of lines fade before they reach a surface
 
@@ -27,15 +29,18 @@ def network_graph(
     """See `DislocationNetwork.graph`."""
     if not 0 <= min_probability <= 1:
         raise ValueError(f"min_probability must be from 0 to 1; {min_probability!r} was given.")
-    skeleton = find_skeleton(network, min_probability)
+    skeleton, cuts = _close_cuts(network, find_skeleton(network, min_probability))
     graph = nx.MultiGraph(units=network.units, loops=[])
     arms = skeleton.arms()
     numbers = {point: number for number, point in enumerate(sorted(arms))}
     faces = None if is_by_geometry(network) else _faces(network)
     crossings = list_crossings(network, skeleton)
+    is_fork = None if network.series is None else find_forks(network)
     for point, number in numbers.items():
         degree = len(arms[point])
-        if point not in crossings and is_unresolved(network, point, degree):
+        if point in cuts:
+            kind = CUT
+        elif point not in crossings and is_unresolved(network, point, degree):
             kind = UNRESOLVED
         elif degree > 2:
             kind = "crossing" if point in crossings else "junction"
@@ -49,6 +54,8 @@ def network_graph(
         )
         if degree > 2:
             graph.nodes[number]["probability"] = skeleton.probability[point]
+        if degree > 2 and is_fork is not None:
+            graph.nodes[number]["is_fork"] = bool(is_fork[point])
     glides = None if network.series is None else judge_points(network, frame)
     for segment in skeleton.segments:
         start, end = numbers[segment.start], numbers[segment.end]
@@ -59,6 +66,24 @@ def network_graph(
         if start == end:
             graph.graph["loops"].append(_loop(attributes))
     return graph
+
+
+def _close_cuts(network: LineSet, skeleton: Skeleton) -> tuple[Skeleton, set[int]]:
+    """Return a skeleton in which both sides of each cut end in one node, and those nodes."""
+    arms = skeleton.arms()
+    pairs = [node.points.tolist() for node in find_cuts(network)]
+    partners = {
+        second: first
+        for first, second in pairs
+        if len(arms.get(first, ())) == len(arms.get(second, ())) == 1
+    }
+    segments = [
+        replace(
+            each, start=partners.get(each.start, each.start), end=partners.get(each.end, each.end)
+        )
+        for each in skeleton.segments
+    ]
+    return replace(skeleton, segments=segments), set(partners.values())
 
 
 def _faces(network: LineSet) -> tuple[float, float]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -95,6 +96,33 @@ def find_crossings(network: LineSet) -> np.ndarray:
             turn = _measure_turn(arms, fitted_pixel_size(network))
             is_crossing[node.points] = turn < MAX_CROSSING_TURN_DEG
     return is_crossing
+
+
+def find_cuts(network: LineSet) -> list[Node]:
+    """Return the nodes at which a series has cut a line because its visibility changes there."""
+    if network.series is None:
+        return []
+    return [
+        node
+        for node in find_nodes(network)
+        if node.n_branches == len(set(network.line_index[node.points])) == 2
+        and not network.series.junctions[node.points].any()
+    ]
+
+
+def find_forks(network: LineSet) -> np.ndarray:
+    """Return which points (N,) of a series are in nodes that some vector does not pass through.
+
+    At the other nodes of three or more arms, each arm has a partner with the same ±b.
+    """
+    vectors = np.nan_to_num(likeliest_vectors(network)).round(3)
+    is_fork = np.zeros(len(network.points), bool)
+    for node in find_nodes(network):
+        if node.n_branches > 2:
+            of_ends = vectors[node.points[node.senses != 0]]
+            n_arms = Counter(max(tuple(uvw), tuple(-uvw)) for uvw in of_ends)
+            is_fork[node.points] = any(count % 2 for count in n_arms.values())
+    return is_fork
 
 
 def _measure_turn(arms: list[np.ndarray], pixel_size: float) -> float:
