@@ -58,6 +58,7 @@ class Kind:
     source_size: Range = (0.2, 1.5)  # nm
     split_width: Range | None = None  # nm between partials; if None, cores are split by chance
     is_coherent: bool = False  # whether lattice fringes are simulated
+    is_in_focus: bool = False  # anywhere within the foil, whatever `focus_above` says
     climb: float = 0.0  # nm by which some lines of a series have left their planes
 
 
@@ -120,6 +121,27 @@ NEAR_FOCUS = {
     "bent": replace(SHARP, features=("bent",), bending=(10, 25), row_jitter=(0, 0.05)),
 }
 FRINGES = {name: replace(kind, is_coherent=True) for name, kind in NEAR_FOCUS.items()}
+# As an operator takes a scan: focused on its lines, at any dose, and at times with lattice fringes.
+FOCUSED = Kind(dose=(3_000, 40_000), is_in_focus=True)
+IN_FOCUS = {
+    "usual": FOCUSED,
+    "fringes": replace(FOCUSED, source_size=SHARP.source_size, is_coherent=True),
+    "narrow": replace(FOCUSED, convergence_angle=(25, 35)),
+    "wide": replace(FOCUSED, convergence_angle=(60, 90), step=(3.5, 4.5)),
+    "bcc": replace(FOCUSED, crystals=("Fe",)),
+    "light": replace(
+        KINDS["light"], dose=(4_000, 40_000), convergence_angle=(28, 65), is_in_focus=True
+    ),
+}
+# Lenses without a corrector, from a high-resolution pole piece to an analytical one.
+UNCORRECTED = Kind(
+    crystals=(*Kind.crystals, "Fe"),
+    voltages=(200.0, 200.0, 300.0),
+    spherical=(0.5, 1.4),
+    astigmatism=(12, 30),
+    focus_above=(50, 300),
+)
+UNCORRECTED_MRAD = 10, 15, 20, 25, 30
 # For each part of the proving ground: its first seed, its number of scans, and their kinds.
 HALVES = {
     "development": (66_100, 4 * len(KINDS), KINDS),
@@ -133,6 +155,18 @@ HALVES = {
     "development-near-focus": (68_100, 4 * len(FRINGES), NEAR_FOCUS),
     "frozen-fringes": (68_200, 4 * len(FRINGES), FRINGES),
     "frozen-near-focus": (68_200, 4 * len(FRINGES), NEAR_FOCUS),
+    "development-in-focus": (69_100, 6 * len(IN_FOCUS), IN_FOCUS),
+    "frozen-in-focus": (69_200, 4 * len(IN_FOCUS), IN_FOCUS),
+    # The same foils under each aperture.
+    **{
+        f"{half}-uncorrected-{mrad}": (
+            seed,
+            n_foils,
+            {"uncorrected": replace(UNCORRECTED, convergence_angle=(mrad, mrad))},
+        )
+        for half, seed, n_foils in (("development", 69_300, 12), ("frozen", 69_400, 20))
+        for mrad in UNCORRECTED_MRAD
+    },
 }
 
 
@@ -187,6 +221,8 @@ def simulated_scan(
     orientation = usual_orientation(rng, material, off_zone, azimuth=rng.uniform(-180, 180))
     foil = drawn_foil(rng, kind, microscope, orientation, shape)
     to_scan = rng.uniform(-180, 180), False
+    if kind.is_in_focus:
+        microscope = replace(microscope, focus_depth=rng.uniform(0, foil.specimen.thickness))
     return recorded_scan(rng, kind, microscope, foil, orientation, shape, to_scan)
 
 
