@@ -1,10 +1,12 @@
 """Published g·b analyses, against the vectors of their authors.
 
-    python -m benchmarks fields figures FOLDER [--clicked] [--invert] [--out FOLDER]
+    python -m benchmarks fields figures FOLDER [--clicked] [--answers] [--invert] [--out FOLDER]
 
 FOLDER has a `score.py`, and a folder for each figure with its panels, `notes.csv` and
 `reference.json`. Of the reference, the reconstruction gets only the crystal and the mode, and with
 --clicked the corresponding points. False lines are not scored: look at the overlays of --out.
+With --answers, a simulated user answers the inspector's questions on the line of each defect, at
+most two, by the visibility in the reference; where that is unclear, she cannot tell.
 The defects whose vector or family the authors stated themselves are also scored apart.
 """
 
@@ -17,6 +19,7 @@ import shutil
 import time
 import warnings
 from collections import Counter
+from collections.abc import Callable
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -33,6 +36,7 @@ from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, fits_no_candidate, line_verdicts
 
+MAX_ANSWERS = 2  # for each defect
 WORDS = dict.fromkeys(SHOWN, "visible") | dict.fromkeys(EXTINCT, "invisible")
 
 
@@ -72,6 +76,23 @@ def list_transforms(network: DislocationNetwork) -> dict[str, np.ndarray]:
     }
 
 
+def answer_questions(
+    network: DislocationNetwork, images: Path, reference: dict, match: Callable
+) -> tuple[DislocationNetwork, int]:
+    """Return a network after the answers on its defects, and the number of these answers."""
+    editor = network.inspect(images)
+    panels = network.provenance["Stereo"]["sources"]
+    lines = list_lines(network)
+    for defect in reference["defects"]:
+        matched = match(defect, lines)
+        number = next((n for n, line in enumerate(lines) if line is matched), -1)
+        for _ in range(MAX_ANSWERS):
+            if question := next((q for q in editor.questions if q.line == number), None):
+                verdict = defect["visibility"].get(panels[question.index], "unclear")
+                editor.overrule(question.at, question.index, verdict)
+    return editor.lines, len(editor.history)
+
+
 def write_negatives(figure: Path, folder: Path) -> Path:
     """Write the notes of a figure and the negatives of its panels into a folder; return that."""
     shutil.copyfile(figure / "notes.csv", folder / "notes.csv")
@@ -86,6 +107,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", type=Path)
     parser.add_argument("--clicked", action="store_true", help="give the corresponding points")
+    parser.add_argument("--answers", action="store_true", help="answer the inspector's questions")
     parser.add_argument("--invert", action="store_true", help="give the negative of every panel")
     parser.add_argument("--out", type=Path, help="a folder for the networks and their overlays")
     options = parser.parse_args()
@@ -108,6 +130,11 @@ def main() -> None:
                 network = reconstruct_series(
                     given, reference["crystal"], mode=reference["mode"], points=points
                 )
+                if options.answers:
+                    network, n_answers = answer_questions(
+                        network, given, reference, scorer["match"]
+                    )
+                    total["answers"] += n_answers
         except ValueError as refusal:
             print(f"{figure.name} is refused: {refusal}")
             total += scorer["score"](reference, [])
@@ -122,6 +149,8 @@ def main() -> None:
             options.out.mkdir(parents=True, exist_ok=True)
             network.save(options.out / f"{figure.name}.npz")
             network.plot_scans(numbers=False).savefig(options.out / f"{figure.name}.png", dpi=150)
+    if options.answers:
+        print(f"answers: {total['answers']}")
     print(f"processor time: {time.process_time():.0f} s")
     # The summary begins with the placed panels, which do not depend on the defects.
     print("stated by the authors:", scorer["summary"](of_stated).partition("wrong), ")[2])

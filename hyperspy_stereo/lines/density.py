@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.series.chosen_area import is_in_chosen_area, list_outlines
 from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
@@ -97,7 +98,7 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
     thickness = network.foil_thickness
     volume = network.foil_fraction * pixels * network.pixel_size**2 * thickness
     if network.series is not None:
-        volume *= network.series.shared_fraction
+        volume *= network.series.shared_fraction * SeriesMetadata(network).chosen_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
@@ -136,7 +137,8 @@ def counted_points(network: LineSet) -> np.ndarray:
     if network.series is not None:
         is_placed = find_placed_images(network)
         series = network.series
-        return is_in_fields(series.positions[:, is_placed], series.shapes[is_placed])
+        is_shared = is_in_fields(series.positions[:, is_placed], series.shapes[is_placed])
+        return is_shared & is_in_chosen_area(series.positions, list_outlines(network))
     if network.burgers is None or shape is None:
         return np.ones(len(network.points), bool)
     xy = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import count
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -64,9 +65,25 @@ def selected_part(network: AnyLines, points: ArrayLike, reason: str = "taken out
         "point",
         "lines.line_index != 3, or give numbers as lines=[3, 7]",
     )
+    return _take_points(network, wanted, reason, keeps_labels=False)
+
+
+def labelled_part(network: AnyLines, is_kept: np.ndarray, reason: str = "taken out") -> AnyLines:
+    """Like `selected_part`, but the longest part of each line keeps its number and its name."""
+    return _take_points(network, is_kept, reason, keeps_labels=True)
+
+
+def selected_lines(network: AnyLines, lines: ArrayLike) -> AnyLines:
+    """Return the network of the lines with some indices, which keep their numbers."""
+    return labelled_part(network, np.isin(network.line_index, lines))
+
+
+def _take_points(
+    network: AnyLines, wanted: np.ndarray, reason: str, keeps_labels: bool
+) -> AnyLines:
     number = np.full(len(wanted), -1)
-    parts = runs(np.flatnonzero(wanted), network.line_index)
-    for k, part in enumerate(part for part in parts if len(part) > 1):
+    parts = [part for part in runs(np.flatnonzero(wanted), network.line_index) if len(part) > 1]
+    for k, part in enumerate(parts):
         number[part] = k
     kept = number >= 0
 
@@ -77,16 +94,21 @@ def selected_part(network: AnyLines, points: ArrayLike, reason: str = "taken out
         confidence=network.confidence[kept],
         rejected=tally_rejected(network, kept, reason),
     )
+    if keeps_labels:
+        set_labels(part_of_network, _label_parts(network, parts), network)
     hand_on_point_values(network, part_of_network, np.flatnonzero(kept))
     return part_of_network
 
 
-def selected_lines(network: AnyLines, lines: ArrayLike) -> AnyLines:
-    """Return the network of the lines with some indices, which keep their numbers."""
-    part = selected_part(network, np.isin(network.line_index, lines))
-    labels = labels_of(network)
-    set_labels(part, [labels[line] for line in np.unique(lines)])
-    return part
+def _label_parts(network: LineSet, parts: list[np.ndarray]) -> list[int]:
+    """Return a label for each part of a line, which is given by the indices of its points."""
+    unclaimed = dict(enumerate(labels_of(network)))
+    unused = count(max(unclaimed.values(), default=-1) + 1)
+    labels = [0] * len(parts)
+    for number in sorted(range(len(parts)), key=lambda number: -len(parts[number])):
+        line = int(network.line_index[parts[number][0]])
+        labels[number] = unclaimed.pop(line) if line in unclaimed else next(unused)
+    return labels
 
 
 def lines_in_space(network: AnyLines, wanted: str) -> AnyLines:
@@ -102,15 +124,15 @@ def tally_rejected(
     """Return the points and the length for each reason, if only some points (N,) are `kept`."""
     # Points and length along the image move from "kept" to the row of the reason.
     steps = np.hypot(*np.diff(network.points[:, :2], axis=0).T) * (np.diff(network.line_index) == 0)
-    count, length = int((~kept).sum()), float(steps[~(kept[:-1] & kept[1:])].sum())
+    n_points, length = int((~kept).sum()), float(steps[~(kept[:-1] & kept[1:])].sum())
     tally = {"kept": (len(kept), float(steps.sum())), reason: (0, 0.0)} | network._rejected
     rows = [row for row in (CONFIRMED, UNCONFIRMED) if row in tally]
     total = sum(tally[row][0] for row in rows)
     for row in rows:
         fraction = tally[row][0] / total if total else 1.0
         remaining = max(tally[row][1] - fraction * length, 0.0)
-        tally[row] = tally[row][0] - round(fraction * count), remaining
-    tally[reason] = tally[reason][0] + count, tally[reason][1] + length
+        tally[row] = tally[row][0] - round(fraction * n_points), remaining
+    tally[reason] = tally[reason][0] + n_points, tally[reason][1] + length
     return tally
 
 

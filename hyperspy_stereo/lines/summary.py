@@ -38,11 +38,13 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection
 from hyperspy_stereo.lines.series.nodes import (
     find_crossings,
+    find_forks,
     find_nodes,
     find_open_nodes,
     is_unresolved,
 )
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.partials import find_confirmed_partials
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import (
     Choice,
@@ -255,14 +257,14 @@ def _depthless_figures(network: LineSet) -> list[tuple[str, str]]:
 
 
 def _finding_figures(network: LineSet) -> list[tuple[str, str]]:
-    """Return the fault candidates and boundaries of a series, and what was set aside."""
+    """Return the confirmed faults and the boundaries of a series, and what was left out."""
     n_sheets = Counter(each.kind for each in list_sheets(network))
     n_lines = Counter(line_roles(network).tolist())
     figures = []
-    if n_sheets[Kind.FAULT]:
-        partials = f"with {n_lines[Role.PARTIAL]} possible partials"
-        text = f"{n_sheets[Kind.FAULT]}, {partials}; confirm them in the images"
-        figures.append((PLURALS[Kind.FAULT], text))
+    if n_faults := n_sheets[Kind.CONFIRMED_FAULT]:
+        n_partials = np.count_nonzero(find_confirmed_partials(network))
+        text = f"{n_faults} confirmed by eye, with {n_partials} possible partials"
+        figures.append((PLURALS[Kind.CONFIRMED_FAULT], text))
     if n_sheets[Kind.BOUNDARY]:
         beyond = f"with {n_lines[Role.OTHER_GRAIN]} lines in or beyond them"
         figures.append(("boundaries", f"{n_sheets[Kind.BOUNDARY]}, {beyond}"))
@@ -272,6 +274,8 @@ def _finding_figures(network: LineSet) -> list[tuple[str, str]]:
     ]
     if parts:
         figures.append(("excluded artefacts", ", ".join(parts)))
+    if (fraction := SeriesMetadata(network).chosen_fraction) < 1:
+        figures.append(("area chosen by hand", f"{fraction:.0%} of the foil that all images show"))
     return figures
 
 
@@ -347,6 +351,8 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
         figures.append(("junctions", f"{are_crossings.count(False)}"))
     else:
         figures.append(("junctions", "not sought without two directions of g"))
+    if junctions := [point for point in joints if point not in unresolved]:
+        figures.append(("forks among them", f"{np.count_nonzero(find_forks(network)[junctions])}"))
     if unresolved:
         figures.append(("unresolved nodes", f"{len(unresolved)}"))
     if any(are_crossings) or not is_by_geometry(network):

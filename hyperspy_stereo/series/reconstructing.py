@@ -14,6 +14,7 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.lines.detection.marks.dinov2 import check_artefacts
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
@@ -72,6 +73,7 @@ def reconstruct_series(
     points: Mapping[int | str, ArrayLike] | str | os.PathLike | None = None,
     lines_without_depth: bool = False,
     keep_look_alikes: bool = False,
+    artefacts: str | os.PathLike | None = None,
     foil_thickness: float | Sequence[float] | None = None,
     min_probability: float | None = None,
     show_progressbar: bool | None = None,
@@ -120,7 +122,8 @@ def reconstruct_series(
         ``index_patterns``.
     g, zone_axis : sequence of indices, optional
         The excited reflection and the nearest zone axis of each recording, as numbers or as texts
-        such as "1-11". Without tilts, all g must be of one indexing, and not only of the right
+        such as "1-11" or "11.0".
+        Without tilts, all g must be of one indexing, and not only of the right
         families. With tilts, the signs and the order of the indices do not matter.
         The first recording sets the indexing of the result, unless all other images agree on
         another indexing; a warning names every g that is changed. For images, one set of indices
@@ -168,6 +171,9 @@ def reconstruct_series(
     keep_look_alikes : bool
         Whether lines stay in the network although they look like curtains, fringes, particles or
         seams of the camera. By default these artefacts are excluded.
+    artefacts : "dinov2" or path, optional
+        Whether a classifier on DINOv2 excludes further artefacts, as in ``detect_dislocations``.
+        It also takes some true lines, which ``inspect()`` brings back. The contrast is not fitted.
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets the surfaces of the foil by it, and the density
@@ -216,6 +222,7 @@ def reconstruct_series(
         microscope=microscope,
         lines_without_depth=lines_without_depth,
         keep_look_alikes=keep_look_alikes,
+        artefacts=None if artefacts is None else check_artefacts(artefacts),
         foil_thickness=None if foil_thickness is None else GivenThickness.checked(foil_thickness),
         min_probability=min_probability,
         show_progressbar=checks.wanted(show_progressbar),
@@ -241,7 +248,7 @@ def reconstruct_series(
     remarks = Remarks()
     try:
         with remarks.of(), checks.clock("Opening the files", options.show_progressbar):
-            signals, noted = open_series(scans, notes, typed)
+            signals, noted = open_series(scans, notes, typed, material.hexagonal)
         network = _reconstruct(signals, material, noted, options, remarks)
         with remarks.of():
             warn_of_assumed_vectors(material)

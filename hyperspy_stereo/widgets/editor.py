@@ -57,7 +57,9 @@ class Editor(CorrectionPanel):
     def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
         """Go on with the corrections of a file, which may not be of the `given` lines."""
         for edit in [*saved.edits, *saved.later]:
-            if len(edit.positions) != self._tools.get(edit.tool, Tool("", -1)).n_positions:
+            if edit.tool not in self._tools or not self._tools[edit.tool].takes(
+                len(edit.positions)
+            ):
                 raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
         self._fits = dict(saved.fits)
         if saved.corrected is None:

@@ -110,7 +110,7 @@ def test_an_overruled_verdict_is_marked(network, tmp_path):
     table = corrected.evidence_table(path=tmp_path / "evidence.tex")
     assert table["(200)"][0].startswith("strong*†") and "*" not in table["(1-11)"][0]
     latex = (tmp_path / "evidence.tex").read_text("ascii")
-    assert "S*" in latex and "* set by hand" in latex and r"$1\overline{1}1$" in latex
+    assert "S*" in latex and "* judged by eye" in latex and r"$1\overline{1}1$" in latex
 
 
 @pytest.mark.slow

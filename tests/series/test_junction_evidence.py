@@ -1,5 +1,8 @@
 """A series calls a node a junction, and names it, only as far as its evidence goes."""
 
+from dataclasses import replace
+
+import networkx as nx
 import numpy as np
 import pytest
 
@@ -12,6 +15,8 @@ from tests.multiview.drawn_result import UNTILTED, drawn_result
 
 NODE_NM = np.array([190.0, 190.0, 0.0])
 NODE_PROBABILITY = 0.8
+# Mirrored, since no reflection of the zone [011] shows the arm along that axis.
+VISIBLE_LOCK = np.multiply(JUNCTIONS["Lomer"], (1, 1, -1))
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +53,7 @@ def star(template, arms, of_first=(0.95, 0.0)):
 def test_a_saved_junction_is_named_from_sure_arms_of_either_sign(
     template, tmp_path, of_first, kind
 ):
-    path = star(template, JUNCTIONS["Lomer"], of_first).save(tmp_path / "lock.npz")
+    path = star(template, VISIBLE_LOCK, of_first).save(tmp_path / "lock.npz")
     network = DislocationNetwork.load(path)
     (row,) = network.junction_table().itertuples()
     assert row.kind == kind and row.probability == pytest.approx(NODE_PROBABILITY)
@@ -71,3 +76,24 @@ def test_fitted_lines_that_keep_their_vectors_have_reacted_only_if_kinked(templa
     graph = network.graph()
     assert [graph.nodes[node]["kind"] for node, degree in graph.degree if degree > 1] == [kind]
     assert list(network.junction_table().kind) == [kind]
+
+
+def test_a_vector_that_no_image_shows_is_never_given(template):
+    table = star(template, JUNCTIONS["Lomer"]).contrast_table()
+    assert "011" not in table.burgers[1] + table.vectors[1]
+
+
+def test_a_cut_is_one_node_of_the_graph(template):
+    network = star(template, [((1, 1, 0), (0, 1, -1)), ((1, 0, 1), (0, -1, 1))])
+    network.series = replace(network.series, junctions=0 * network.series.junctions)
+    graph = network.graph()
+    assert [graph.nodes[node]["kind"] for node, degree in graph.degree if degree == 2] == ["cut"]
+    assert graph.number_of_nodes() == 3
+
+
+def test_forks_are_told_from_nodes_that_all_vectors_pass(template):
+    straight = [((1, 1, 0), (0, 1, -1)), ((-1, -1, 0), (0, -1, 1))]
+    crossing = [*straight, ((1, 0, 1), (1, 0, 0)), ((-1, 0, -1), (-1, 0, 0))]
+    for arms, is_fork in ((VISIBLE_LOCK, True), (crossing, False)):
+        marks = nx.get_node_attributes(star(template, arms).graph(), "is_fork")
+        assert list(marks.values()) == [is_fork]

@@ -82,11 +82,12 @@ def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
     assert recording_noun(loaded) == "image" and recording_noun(network_of(junction())) == "scan"
 
 
-def test_networks_have_format_17_and_format_13_still_opens(tmp_path):
+@pytest.mark.parametrize("version", [13, 18])
+def test_networks_have_format_19_and_earlier_formats_still_open(tmp_path, version):
     path = network_of(junction()).save(tmp_path / "network.csv")
     text = path.read_text(encoding="utf-8")
-    assert "version: 18" in text
-    path.write_text(text.replace("version: 18", "version: 13"), encoding="utf-8")
+    assert "version: 19" in text
+    path.write_text(text.replace("version: 19", f"version: {version}"), encoding="utf-8")
     assert DislocationNetwork.load(path).series.prediction is None
 
 

@@ -228,7 +228,7 @@ def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
 def test_lines_of_matched_pairs_are_corrected_but_not_refined(network, images):
     network.note(Series=series_record(network) | {"courses": "parallax"})
     editor = network.inspect(images)
-    tool_bar = editor.widget.children[1]
+    tool_bar = editor.widget.children[1].children[0]
     refine = next(each for each in tool_bar.children if each.description == "Refine")
     assert refine.disabled and "matched pairs" in refine.tooltip
     with pytest.raises(ValueError, match="matched pairs"):

@@ -41,11 +41,10 @@ def _format_block(rows: Sequence[Row], heads: Sequence[str], columns: slice) -> 
     alignment = "rrc" + "l" * len(heads[columns])
     text = [rf"\noindent\begin{{tabular}}{{{alignment}}}", RULE, _join(titles), RULE]
     for row in rows:
-        labels, certainty = row.conclusion
-        vector = ", ".join(map(vector_text, labels)) or row.burgers
-        probability = "" if isnan(certainty) else f"{certainty:.2f}"
+        vector = ", ".join(map(vector_text, row.conclusion)) or row.burgers
+        probability = "" if isnan(row.probability) else f"{row.probability:.2f}"
         entries = map(_format_entry, row.entries[columns])
-        text.append(_join([str(row.number), vector + row.marks, probability, *entries]))
+        text.append(_join([row.title, vector + row.marks, probability, *entries]))
     return "\n".join([*text, r"\hline", r"\end{tabular}\par\smallskip"])
 
 

@@ -12,16 +12,18 @@ import numpy as np
 from hyperspy_stereo.crystal.indices import LARGEST_DENOMINATOR
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_typical
 from hyperspy_stereo.crystallography.structure.shapes import path_label, path_vector_up_to_sign
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of, names_of
 from hyperspy_stereo.lines.series.answers import (
     UNDECIDED,
     Answer,
     find_contradictions,
     label_vectors,
+    line_probabilities,
     list_answers,
 )
-from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, line_roles
-from hyperspy_stereo.lines.series.record import Choice, Series, choices_of, series_of
+from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Role, line_roles
+from hyperspy_stereo.lines.series.partials import find_confirmed_partials
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
@@ -38,7 +40,7 @@ BY_HAND = "*"
 DISPUTED = "†"
 CONTRADICTED = "!"
 FOOTNOTES = {
-    BY_HAND: "set by hand",
+    BY_HAND: "judged by eye",
     DISPUTED: "another image under this g disagrees",
     CONTRADICTED: "contradicts the vector",
 }
@@ -76,12 +78,14 @@ class Row:
     ----------
     line, number : int
         Index of the line, and the number that figures print on it.
+    name : str
+        The name that figures print in its place, or "".
     burgers : str
         Label of the vector, `UNDECIDED`, `NONE_FITS`, or why the line can have none.
     marks : str
         `BY_HAND` if the vector was set by hand or follows from such a vector; else "".
     probability : float
-        Probability of the vector as it is labelled; NaN unless the data have decided it.
+        Probability of the vector as it is labelled, or else of the set of vectors.
     entries : list of Entry
         One entry for each column.
     answer, remaining : Answer and list of str
@@ -90,6 +94,7 @@ class Row:
 
     line: int
     number: int
+    name: str
     burgers: str
     marks: str
     probability: float
@@ -103,15 +108,18 @@ class Row:
         return self.burgers not in (UNDECIDED, NONE_FITS, *WITHOUT_VECTOR.values())
 
     @property
-    def conclusion(self) -> tuple[list[str], float]:
-        """The labels of the vector, of a few vectors, or else of the class; and the probability."""
+    def title(self) -> str:
+        """What figures print on the line."""
+        return self.name or str(self.number)
+
+    @property
+    def conclusion(self) -> list[str]:
+        """The labels of the vector or of a few vectors; or the class or the number of many."""
         if self.has_vector:
-            return [self.burgers], self.probability
-        if 0 < len(self.remaining) <= MAX_LISTED_VECTORS:
-            return self.remaining, self.answer.probability
-        return [
-            self.answer.vector_class
-        ] if self.answer.vector_class else [], self.answer.class_probability
+            return [self.burgers]
+        if len(self.remaining) <= MAX_LISTED_VECTORS:
+            return self.remaining
+        return [self.answer.vector_class or f"{len(self.remaining)} vectors"]
 
 
 def collect_rows(
@@ -126,7 +134,10 @@ def collect_rows(
     is_contradicted = find_contradictions(network)
     answers = list_answers(network)
     numbers = labels_of(network)
+    names = names_of(network)
+    probabilities = line_probabilities(network, answers)
     roles = line_roles(network)
+    roles[(roles == Role.PARTIAL) & ~find_confirmed_partials(network)] = Role.LINE
     paths = network.split_by_line(np.arange(len(network.points)))
 
     rows = []
@@ -143,20 +154,24 @@ def collect_rows(
             g_dot_b = format_g_dot_b(series.reflections[image], uvw, is_sign_open)
             entries.append(Entry(image, Verdict(verdicts[line, image]), marks, g_dot_b))
 
-        probability = np.nan
-        if label and not is_chosen[path[0]]:
-            probability = _probability_of(series, path[0], uvw)
-            if is_sign_open:
-                probability += _probability_of(series, path[0], -uvw)
         burgers = label or WITHOUT_VECTOR.get(
             roles[line], NONE_FITS if is_foreign[line] else UNDECIDED
         )
         marks = BY_HAND if is_chosen[path[0]] else ""
         answer = answers[line]
         remaining = label_vectors(answer, network.crystal_frame)
-        rows.append(
-            Row(line, numbers[line], burgers, marks, probability, entries, answer, remaining)
+        row = Row(
+            line=line,
+            number=numbers[line],
+            name=names[line],
+            burgers=burgers,
+            marks=marks,
+            probability=float(probabilities[line]),
+            entries=entries,
+            answer=answer,
+            remaining=remaining,
         )
+        rows.append(row)
     return rows
 
 
@@ -173,8 +188,11 @@ def format_g_dot_b(hkl: np.ndarray, uvw: np.ndarray, is_sign_open: bool) -> str:
 
 def list_footnotes(rows: Sequence[Row]) -> list[str]:
     """Return each mark that occurs in some rows, followed by its meaning."""
-    used = "".join(row.marks + entry.marks for row in rows for entry in row.entries)
-    return [f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items() if mark in used]
+    used = "".join(entry.marks for row in rows for entry in row.entries)
+    meanings = {mark: meaning for mark, meaning in FOOTNOTES.items() if mark in used}
+    if any(row.marks for row in rows):
+        meanings[BY_HAND] = " or ".join(filter(None, [meanings.get(BY_HAND), "set by hand"]))
+    return [f"{mark} {meanings[mark]}" for mark in FOOTNOTES if mark in meanings]
 
 
 def _mark_entry(verdicts: np.ndarray, is_overruled: np.ndarray) -> str:
@@ -184,7 +202,3 @@ def _mark_entry(verdicts: np.ndarray, is_overruled: np.ndarray) -> str:
     if distinct.intersection(SHOWN) and distinct.intersection(EXTINCT):
         marks += DISPUTED
     return marks
-
-
-def _probability_of(series: Series, point: int, uvw: np.ndarray) -> float:
-    return float(series.probability[point] @ np.isclose(series.candidates, uvw).all(axis=1))

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 def tabulate_evidence(
     network: LineSet,
-    lines: int | Sequence[int] | None,
+    lines: int | str | Sequence[int | str] | None,
     indices: Sequence[int] | None,
     path: str | Path | None,
     answers: bool,
@@ -35,16 +35,20 @@ def tabulate_evidence(
     chosen = range(network.n_lines) if lines is None else find_numbered_lines(network, lines)
     rows = collect_rows(network, chosen, columns)
     if lines is None:
-        rows.sort(key=lambda row: row.number)
+        rows.sort(key=lambda row: (not row.name, row.name, row.number))
     heads = _name_columns(network, columns)
     cells = [
         [row.number, row.burgers + row.marks, row.probability, *map(_format_entry, row.entries)]
         for row in rows
     ]
     table = pd.DataFrame(cells, columns=["line", "burgers", "probability", *heads]).round(2)
+    if any(row.name for row in rows):
+        table.insert(1, "name", [row.name for row in rows])
 
-    if answers or lacks_depth(network).any():
+    has_answers = answers or lacks_depth(network).any()
+    if has_answers or any(row.remaining and not row.has_vector for row in rows):
         table["vectors"] = [", ".join(row.remaining) for row in rows]
+    if has_answers:
         table["class"] = [row.answer.vector_class for row in rows]
         table["basis"] = [row.answer.basis for row in rows]
     if path is not None:

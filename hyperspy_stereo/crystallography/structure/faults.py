@@ -9,9 +9,8 @@ import pandas as pd
 
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.findings import Kind, Role, line_roles, list_sheets
-from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.partials import find_bounding_lines
+from hyperspy_stereo.lines.series.findings import Kind, list_sheets
+from hyperspy_stereo.lines.series.partials import find_partials
 from hyperspy_stereo.lines.series.record import is_by_geometry
 
 if TYPE_CHECKING:
@@ -27,6 +26,11 @@ COLUMNS = {
     "partials": object,
     "status": str,
 }
+KINDS_AND_STATUSES = {
+    Kind.FAULT: ("fault", "candidate"),
+    Kind.CONFIRMED_FAULT: ("fault", "confirmed"),
+    Kind.BOUNDARY: ("boundary", ""),
+}
 MAX_PLANE_ERROR_DEG = 5.0
 
 
@@ -38,12 +42,6 @@ def tabulate_faults(network: LineSet) -> pd.DataFrame:
             "not fitted, and these lines come from elsewhere. For a small area, give refine=False."
         )
     frame, step = network.crystal_frame, network.view_geometry.scan_step
-    metadata = SeriesMetadata(network)
-    assert metadata.binning is not None and metadata.working_pixel_nm is not None
-    given_pixel = network.series.steps[0] / metadata.binning[0]
-    working_pixel = metadata.working_pixel_nm / given_pixel
-    is_partial = line_roles(network) == Role.PARTIAL
-    lines = network.split_by_line(network.points_in_scan)
     rows = []
     for sheet in list_sheets(network):
         area = np.linalg.norm(sheet.area_vector)
@@ -51,12 +49,9 @@ def tabulate_faults(network: LineSet) -> pd.DataFrame:
         plane = ""
         if frame is not None and sheet.error <= MAX_PLANE_ERROR_DEG:
             plane = frame.nearest_plane(sheet.area_vector / area, sheet.error)
-        partials = []
-        if sheet.kind == Kind.FAULT and is_partial.any():
-            is_bounding = is_partial & find_bounding_lines(lines, sheet, working_pixel)
-            partials = np.compress(is_bounding, labels_of(network)).tolist()
+        faults = [] if sheet.kind == Kind.BOUNDARY else [sheet]
+        partials = np.compress(find_partials(network, faults), labels_of(network)).tolist()
         centre = x, y, z if np.isfinite(sheet.error) else np.nan
-        kind = sheet.kind.name.lower()
-        status = "candidate" if sheet.kind == Kind.FAULT else ""
+        kind, status = KINDS_AND_STATUSES[sheet.kind]
         rows.append((kind, *centre, step**2 * area, plane, tuple(partials), status))
     return as_table(pd.DataFrame(rows, columns=list(COLUMNS)).astype(COLUMNS), network.units)

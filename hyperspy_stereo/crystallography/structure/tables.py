@@ -17,7 +17,7 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 )
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
-from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
+from hyperspy_stereo.lines.series.answers import label_vectors, line_probabilities, list_answers
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
@@ -44,6 +44,8 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     verdicts = line_verdicts(network)
     by_hand = overruled(network)
     is_foreign = fits_no_candidate(network)
+    answers = list_answers(network)
+    probabilities = line_probabilities(network, answers)
     rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
@@ -59,14 +61,8 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
             row[f"measured {label}"] = np.nan if verdict == Verdict.OUTSIDE else measured
             row[f"g·b {label}"] = np.nan if is_sign_open and g_dot_b != 0 else g_dot_b
         row["burgers"] = path_label(network, path, frame)
-        row["probability"] = float(probability.max(initial=0))
-        if is_sign_open:
-            is_likelier = np.isclose(series.candidates, up_to_sign).all(axis=1)
-            is_opposite = np.isclose(series.candidates, -up_to_sign).all(axis=1)
-            row["probability"] = float(probability @ (is_likelier | is_opposite))
+        row["probability"] = probabilities[number]
         row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
-        if choice != Choice.FIT:
-            row["probability"] = float(probability @ np.isclose(series.candidates, uvw).all(axis=1))
         is_sure = row["burgers"] and choice == Choice.FIT and not is_sign_open
         row["candidates"] = (
             ""
@@ -87,7 +83,6 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     add_label_column(table, network)
     doubts = find_doubtful_lines(network)
     table["doubt"] = [doubts.get(line, "") for line in table.line]
-    answers = list_answers(network)
     table["vectors"] = [", ".join(label_vectors(answer, frame)) for answer in answers]
     table["vectors_probability"] = [answer.probability for answer in answers]
     table["class"] = [answer.vector_class for answer in answers]

@@ -46,6 +46,23 @@ class Pieces:
     causes: np.ndarray
     doubts: np.ndarray
 
+    @classmethod
+    def of_lines(cls, lines: Sequence[np.ndarray]) -> Pieces:
+        """Return the pieces of lines at the scale of the detector, whose points are 1 px apart."""
+        paths, line_index = _cut_lines(lines, PIECE_PX)
+        n_pieces = len(paths)
+        return cls(paths, line_index, np.zeros(n_pieces, np.uint8), np.full(n_pieces, FAINT_DOUBT))
+
+    @classmethod
+    def concatenate(cls, groups: Sequence[Pieces]) -> Pieces:
+        """Return several groups of pieces as one; their lines must have different numbers."""
+        return cls(
+            [path for group in groups for path in group.paths],
+            np.concatenate([group.line_index for group in groups]),
+            np.concatenate([group.causes for group in groups]),
+            np.concatenate([group.doubts for group in groups]),
+        )
+
     @cached_property
     def lengths(self) -> np.ndarray:
         """The length (P,) of each piece."""
@@ -95,14 +112,18 @@ def trace_pieces(line: np.ndarray, causes: np.ndarray, threshold: float, scale: 
     doubts = np.full(len(paths), REMOVED_DOUBT)
     for number, path in enumerate(paths):
         if line_index[number] < len(counted):
-            excess = max(nearest_values(line, path).mean() - threshold, 0)
-            doubts[number] = FAINT_DOUBT + DOUBT_PER_PROBABILITY * excess
+            doubts[number] = doubt_by_clarity(nearest_values(line, path).mean(), threshold)
         else:
             votes = np.bincount(nearest_values(causes, path), minlength=Cause.TRACE + 1)
             piece_causes[number] = Cause.TRACE + votes[Cause.TRACE :].argmax()
     if binning > 1:
         paths = [evenly(binning * (path + 0.5) - 0.5, 1.0) for path in paths]
     return Pieces(paths, line_index, piece_causes, doubts)
+
+
+def doubt_by_clarity(probability: np.ndarray, threshold: float) -> np.ndarray:
+    """Return the doubt about pieces that count, by the mean probability of a line along them."""
+    return FAINT_DOUBT + DOUBT_PER_PROBABILITY * np.maximum(probability - threshold, 0)
 
 
 def _cut_lines(lines: Sequence[np.ndarray], length: float) -> tuple[list[np.ndarray], np.ndarray]:

@@ -94,7 +94,7 @@ def apply_edited_rows(saved: AnyLines, rows: dict[str, np.ndarray], file_name: s
     rounded = known[shifts <= MAX_ROUNDING_PX * saved.pixel_size]
     edited.points[rounded] = saved.points[sources[rounded]]
 
-    set_labels(edited, _inherit_labels(saved, edited, sources))
+    set_labels(edited, _inherit_labels(saved, edited, sources), saved)
     hand_on_point_values(saved, edited, sources)
     is_kept = np.isin(np.arange(len(saved.points)), sources)
     edited._rejected = selected_part(saved, is_kept)._rejected

@@ -20,10 +20,9 @@ from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     MIN_VISIBLE_G_DOT_B,
     SHOWN,
-    count_contradictions,
+    find_allowed_vectors,
     fits_no_candidate,
     line_verdicts,
-    overruled,
 )
 
 if TYPE_CHECKING:
@@ -84,7 +83,7 @@ def list_answers(network: LineSet) -> list[Answer]:
     choices = choices_of(series)[firsts]
 
     verdicts = line_verdicts(network)
-    is_allowed = count_contradictions(series, verdicts, overruled(network))[:, positive] == 0
+    is_allowed = find_allowed_vectors(network)[:, positive]
     is_hidden = np.abs(uvw @ series.reflections.T) < MIN_VISIBLE_G_DOT_B
     is_extinct = np.isin(verdicts, EXTINCT) & series.reflections.any(axis=1)
     has_extinction = is_extinct @ is_hidden.T
@@ -121,6 +120,21 @@ def list_answers(network: LineSet) -> list[Answer]:
                 vector_class=str(classes[in_class]), class_probability=float(certainty)
             )
     return answers
+
+
+def line_probabilities(network: LineSet, answers: list[Answer]) -> np.ndarray:
+    """Return the one probability (n_lines,) that all tables and views give for each line.
+
+    It is that of the vector as it is labelled, or else of the set in the line's answer. It is NaN
+    if nothing is stated. For a vector that was chosen by hand, it is what the data say of it.
+    """
+    series = series_of(network, "contrast_table")
+    probabilities = np.array([answer.probability for answer in answers], float)
+    firsts = np.searchsorted(network.line_index, range(network.n_lines))
+    assert network.burgers is not None
+    is_signed = cdist(network.burgers[firsts], series.candidates) < MAX_INDEX_ERROR
+    of_signed = np.sum(series.probability[firsts] * is_signed, axis=1)
+    return np.where(is_signed.any(axis=1), of_signed, probabilities)
 
 
 def _choose_set(probability: np.ndarray) -> np.ndarray:

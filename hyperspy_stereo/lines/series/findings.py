@@ -27,21 +27,27 @@ class Kind(IntEnum):
     SEAM = 5
     FAULT = 6
     BOUNDARY = 7
+    CONFIRMED_FAULT = 8
+    MARKED = 9
+    CLASSIFIED = 10
 
     @property
     def is_sheet(self) -> bool:
         """Whether it is a region, and no line that was set aside."""
-        return self in (Kind.FAULT, Kind.BOUNDARY)
+        return self in (Kind.FAULT, Kind.CONFIRMED_FAULT, Kind.BOUNDARY)
 
 
 PLURALS = {
-    Kind.FAULT_FRINGE: "stacking fault or boundary fringes",
+    Kind.FAULT_FRINGE: "bands of fringes",
     Kind.CURTAIN: "curtains",
     Kind.PARTICLE: "particles or dots",
     Kind.FRINGE: "other fringes or edges",
     Kind.SEAM: "seams of the camera",
     Kind.FAULT: "stacking fault candidates",
     Kind.BOUNDARY: "boundaries",
+    Kind.CONFIRMED_FAULT: "stacking faults",
+    Kind.MARKED: "lines like those marked as false",
+    Kind.CLASSIFIED: "artefacts by DINOv2",
 }
 
 

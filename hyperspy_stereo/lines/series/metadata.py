@@ -42,12 +42,22 @@ class SeriesMetadata:
     kind = Entry[Literal["scans", "images"]]("scans")
     names = Entry[Sequence[str]](())
     mode = Entry[Sequence[str]](())
+    is_negative = Entry[Sequence[bool]](())
+    image_rotation = Entry[Sequence[float]](())
     left_out = Entry[Sequence[str]](())
     image_indices = Entry[Sequence[int] | None](None)
     is_placed = Entry[Sequence[bool] | None](None)
     binning = Entry[Sequence[int] | None](None)
     working_pixel_nm = Entry[float | None](None)
     reachable_g = Entry[Sequence[int]](())
+
+    # What the user has chosen.
+    roi = Entry[object](None)
+    keeps_look_alikes = Entry[bool](False)
+    marked_points = Entry[Sequence[Sequence[float]]](())
+    artefacts = Entry[str | None](None)
+    outlines = Entry[Sequence[Sequence[float]]](())
+    chosen_fraction = Entry[float](1.0)
 
     # Their poses and the foil.
     poses = Entry[Sequence[float] | None](None)

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.series.findings import Finding, Kind, Role
+from hyperspy_stereo.lines.series.findings import Finding, Kind, Role, line_roles, list_sheets
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.line_set import LineSet
 
 # In working pixels, in which a line is about five wide:
 EDGE_RADIUS_PX = 8.0  # from an outline, across the beam
@@ -40,6 +46,26 @@ def assign_roles(
         is_beyond = heights > -BOUNDARY_MARGIN_PX * working_pixel
         roles[_average_by_line(is_beyond, lines) >= MIN_BEYOND_FRACTION] = Role.OTHER_GRAIN
     return roles
+
+
+def find_partials(network: LineSet, faults: Sequence[Finding]) -> np.ndarray:
+    """Return which lines (n_lines,) of a network are the partials of some of its faults."""
+    is_partial = line_roles(network) == Role.PARTIAL
+    if not (faults and is_partial.any()):
+        return np.zeros_like(is_partial)
+    metadata = SeriesMetadata(network)
+    assert metadata.binning is not None and metadata.working_pixel_nm is not None
+    given_pixel = series_of(network).steps[0] / metadata.binning[0]
+    lines = network.split_by_line(network.points_in_scan)
+    working_pixel = metadata.working_pixel_nm / given_pixel
+    is_bounding = [find_bounding_lines(lines, fault, working_pixel) for fault in faults]
+    return is_partial & np.any(is_bounding, axis=0)
+
+
+def find_confirmed_partials(network: LineSet) -> np.ndarray:
+    """Return which lines (n_lines,) bound a stacking fault that a user has confirmed."""
+    faults = [each for each in list_sheets(network) if each.kind == Kind.CONFIRMED_FAULT]
+    return find_partials(network, faults)
 
 
 def measure_heights(points: np.ndarray, outline: np.ndarray) -> np.ndarray:

@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_each_field, series_of
+from hyperspy_stereo.lines.series.unplaced import find_placed_images
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -79,7 +80,7 @@ def measured_verdicts(network: LineSet) -> np.ndarray:
 def remaining_vectors(network: LineSet, line: int) -> np.ndarray:
     """Return one sign (n, 3) of the vectors that a line's verdicts allow, the likeliest first."""
     series = series_of(network, "contrast_table")
-    is_allowed = count_contradictions(series, line_verdicts(network), overruled(network))[line] == 0
+    is_allowed = find_allowed_vectors(network)[line]
     probability = series.probability[np.searchsorted(network.line_index, line)]
     order = np.argsort(-probability, kind="stable")
     ranked = series.candidates[order[is_allowed[order]]]
@@ -114,6 +115,25 @@ def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarr
         is_extinct = (is_heard & reads_extinct).any(axis=1, keepdims=True)
         counts += (is_shown != is_extinct) & (is_shown != shows)
     return counts
+
+
+def find_hidden_vectors(network: LineSet) -> np.ndarray:
+    """Return which candidates (K,) are invisible in all registered images of a series.
+
+    Scans hide none, since their fit includes the residual contrast at g·b = 0.
+    """
+    series = series_of(network, "contrast_table")
+    if kind_of(network).has_views:
+        return np.zeros(len(series.candidates), bool)
+    shows, _ = group_reflections(series.reflections[find_placed_images(network)], series.candidates)
+    return np.asarray(~shows.any(axis=0))
+
+
+def find_allowed_vectors(network: LineSet) -> np.ndarray:
+    """Return which candidates (n_lines, K) can be seen, and agree with each line's verdicts."""
+    series = series_of(network, "contrast_table")
+    n_against = count_contradictions(series, line_verdicts(network), overruled(network))
+    return (n_against == 0) & ~find_hidden_vectors(network)
 
 
 def group_reflections(reflections: np.ndarray, uvw: np.ndarray) -> tuple[np.ndarray, np.ndarray]:

@@ -25,6 +25,9 @@ COLOURS = {
     Kind.SEAM: OKABE_ITO["blue"],
     Kind.FAULT: OKABE_ITO["green"],
     Kind.BOUNDARY: OKABE_ITO["blue"],
+    Kind.CONFIRMED_FAULT: OKABE_ITO["green"],
+    Kind.MARKED: OKABE_ITO["orange"],
+    Kind.CLASSIFIED: OKABE_ITO["green"],
 }
 WIDTH_PT = 1.0
 

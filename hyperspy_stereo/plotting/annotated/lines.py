@@ -17,7 +17,7 @@ from matplotlib.patheffects import withStroke
 from matplotlib.transforms import Affine2D, Bbox, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import titles_of
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.record import (
     UNKNOWN_G,
@@ -200,7 +200,7 @@ def _show_image_of(
 
 def _line_texts(network: DislocationNetwork, vectors: bool) -> list[str]:
     """Return the label of each line; with `vectors` also its Burgers vector, or else its g·b."""
-    texts = [str(label) for label in labels_of(network)]
+    texts = titles_of(network)
     if not vectors or network.burgers is None or network.crystal_frame is None:
         return texts
     table = network.line_table()

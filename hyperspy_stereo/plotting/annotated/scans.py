@@ -15,9 +15,9 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystallography.evidence_table.choosing import check_indices
-from hyperspy_stereo.lines.record.labels import find_numbered_lines, labels_of
+from hyperspy_stereo.lines.record.labels import find_numbered_lines, list_named_lines, titles_of
 from hyperspy_stereo.lines.series.depthless import has_depths
-from hyperspy_stereo.lines.series.findings import list_set_aside, list_sheets
+from hyperspy_stereo.lines.series.findings import Kind, list_set_aside, list_sheets
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import (
@@ -87,7 +87,8 @@ def plot_scans(
     if indices is None and n_scans < n_all:
         figure.suptitle(f"{n_scans} of {n_all} {recording_noun(network)}s", fontsize="medium")
 
-    findings = list_sheets(network) * lines + list_set_aside(network) * set_aside
+    sheets = [each for each in list_sheets(network) if set_aside or each.kind != Kind.FAULT]
+    findings = sheets * lines + list_set_aside(network) * set_aside
     of_findings = project_findings(network, findings)
     colouring = colouring_of(network, colour or ("white" if set_aside else choose_colour(network)))
     colours = network.split_by_line(colouring.colours)
@@ -135,6 +136,8 @@ def _choose_numbered(network: DislocationNetwork, numbers: bool | Sequence[int])
         return find_numbered_lines(network, numbers)
     if not numbers:
         return []
+    if named := list_named_lines(network):
+        return named
     if network.n_lines > MAX_NUMBERED_LINES:
         return np.argsort(-network.line_lengths)[:N_LONGEST].tolist()
     return list(range(network.n_lines))
@@ -158,8 +161,8 @@ def draw_scan(
     move_above(ax, scale_bar(ax, image.shape, series.steps[index], step_units(network)), "right")
 
     paths = network.split_by_line(series.positions[:, index].astype(float))
-    labels = labels_of(network)
-    texts = [str(labels[line]) for line in numbered]
+    titles = titles_of(network)
+    texts = [titles[line] for line in numbered]
     LineLabels(ax, [paths[line] for line in numbered], texts, 0.8 * rcParams["font.size"])
     return paths
 

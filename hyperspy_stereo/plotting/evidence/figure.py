@@ -13,7 +13,7 @@ from matplotlib.figure import Figure
 
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.rows import Row, collect_rows, list_footnotes
-from hyperspy_stereo.lines.record.labels import find_numbered_lines
+from hyperspy_stereo.lines.record.labels import find_numbered_lines, list_named_lines
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import step_units
 from hyperspy_stereo.plotting.evidence.crops import Source, crop_line, series_with_images
@@ -49,7 +49,7 @@ LETTER_EM = 0.52  # mean width in the footnotes
 
 def plot_evidence(
     network: DislocationNetwork,
-    lines: int | Sequence[int] | None = None,
+    lines: int | str | Sequence[int | str] | None = None,
     indices: Sequence[int] | None = None,
     simulated: bool = False,
     figure: Figure | None = None,
@@ -67,7 +67,7 @@ def plot_evidence(
     sources: list[Source] = ["measured", "simulated"] if simulated else ["recorded"]
     columns = group_columns(series, indices)
     if lines is None:
-        chosen = choose_examples(network, n_examples // len(sources))
+        chosen = list_named_lines(network) or choose_examples(network, n_examples // len(sources))
     else:
         chosen = find_numbered_lines(network, lines)
     if (n_crops := len(chosen) * len(sources) * len(columns)) > MAX_CROPS:
@@ -137,13 +137,12 @@ def _lay_out(
 
 def _describe_line(network: DislocationNetwork, row: Row) -> str:
     """Return the number of a line above its vector, or above the few vectors that remain."""
-    texts = [f"line {row.number}"]
+    texts = [f"line {row.title}"]
     if network.crystal_frame is None:
         return texts[0]
-    labels, probability = row.conclusion
-    texts.append(("\nor ".join(map(vector_text, labels)) or row.burgers) + row.marks)
-    if np.isfinite(probability):
-        texts.append(f"$P$ = {probability:.2f}")
+    texts.append(("\nor ".join(map(vector_text, row.conclusion)) or row.burgers) + row.marks)
+    if np.isfinite(row.probability):
+        texts.append(f"$P$ = {row.probability:.2f}")
     if row.has_vector and row.answer.basis:
         texts += textwrap.wrap(f"by {row.answer.basis}", LABEL_LETTERS)
     return "\n".join(texts)

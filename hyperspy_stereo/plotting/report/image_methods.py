@@ -12,6 +12,7 @@ from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import (
     LOOPS,
     PLURALS,
+    Kind,
     line_roles,
     list_sheets,
     measure_set_aside,
@@ -189,10 +190,11 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
         sentences.append(LOOPS_IN_SPACE if has_depths(network) else FLAT_LOOPS)
     if list_sheets(network):
         sentences.append(
-            "Regions of fringes were outlined as boundaries or as unconfirmed candidates for "
-            "stacking faults. Lines along such a candidate or beyond a boundary were given no "
-            "vector."
+            "Lines along a region of fringes, or beyond one that crossed the field of view, were "
+            "given no vector automatically."
         )
+    if any(sheet.kind == Kind.CONFIRMED_FAULT for sheet in list_sheets(network)):
+        sentences.append("The operator confirmed the reported stacking faults by eye.")
     return [SECOND_NETWORK, *sentences] if sentences else []
 
 

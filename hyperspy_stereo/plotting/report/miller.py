@@ -12,6 +12,8 @@ def plane_text(label: str) -> str:
 
 def vector_text(label: str) -> str:
     """Return a label such as 1/2[1-10], ±[100] or <c+a> as matplotlib's mathtext."""
+    if "<" not in label and "[" not in label:  # words in place of a vector
+        return label
     if "<" in label:
         factor, _, indices = label.rstrip(">").partition("<")
         text = f"${label}$" if indices[0].isalpha() else vector_text(f"{factor}[{indices}]")

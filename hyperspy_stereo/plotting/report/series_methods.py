@@ -7,6 +7,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
 from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.records.summaries import format_explained
@@ -88,6 +89,11 @@ def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
         sentences.append(
             f"The operator overruled {n_overruled} of the automatic ratings of the visibility of "
             "the lines, and the probabilities of their vectors were revised accordingly."
+        )
+    if (fraction := SeriesMetadata(result).chosen_fraction) < 1:
+        sentences.append(
+            f"The operator outlined {fraction:.0%} of the foil, in which alone lines and volume "
+            "were counted."
         )
     for choice, text in (
         (Choice.HAND, "The Burgers vector was chosen by hand for {}."),

@@ -24,13 +24,14 @@ from hyperspy_stereo.signals.results.network import DislocationNetwork
 def restore_follower(network: DislocationNetwork) -> Follower:
     """Return the follower for the images that a network keeps."""
     posed = PosedImages.of_series(series_of(network, "inspect"))
-    views = [_as_view(image, posed.working_pixel) for image in posed.images]
+    views = [restore_view(image, posed.working_pixel) for image in posed.images]
     cameras = np.array([image.camera for image in posed.images])
     cameras[:, :, 3] /= posed.working_pixel
     return follow_in_foil(views, cameras, posed.faces.scaled(1 / posed.working_pixel))
 
 
-def _as_view(image: PosedImage, working_pixel: float) -> LineView:
+def restore_view(image: PosedImage, working_pixel: float) -> LineView:
+    """Return a stored image in the pixels in which its lines were detected."""
     spacing = working_pixel / image.step
     grid = spacing * np.indices([int((side - 1) / spacing) + 1 for side in image.intensity.shape])
     intensity = -image.intensity if has_dark_lines(image.mode) else image.intensity

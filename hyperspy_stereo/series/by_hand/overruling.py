@@ -17,6 +17,7 @@ from hyperspy_stereo.lines.series.verdicts import (
     SHOWN,
     Verdict,
     count_contradictions,
+    find_hidden_vectors,
     measured_verdicts,
     verdicts_by_hand,
 )
@@ -53,12 +54,14 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
     probability = series.probability.copy()
     burgers = network.burgers.copy()
     is_depthless = find_depthless_lines(network)
+    is_hidden = find_hidden_vectors(network)
     for line in np.flatnonzero((by_hand != verdicts_by_hand(network)).any(axis=1)):
         points = np.flatnonzero(network.line_index == line)
         if is_depthless[line]:  # nothing but its extinctions tells its vectors apart
             revised = _revise_depthless(original[points[0]], series, measured[line], by_hand[line])
         else:
             revised = _revise(original[points[0]], network, measured[[line]], by_hand[[line]])
+        revised = revised * ~is_hidden
         probability[points] = revised
         if choices_of(series)[points[0]] != Choice.HAND:
             is_given = revised.any() and revised.max() >= min_signed_probability(network)
@@ -82,7 +85,8 @@ def _revise_depthless(
 ) -> np.ndarray:
     """Return the `probability` (K,) of a line without a depth, after verdicts (S,) by hand."""
     is_overruled = by_hand != NO_VERDICT
-    if not is_overruled.any():
+    is_telling = np.isin(by_hand, SHOWN + EXTINCT) | np.isin(measured, SHOWN + EXTINCT)
+    if not (is_overruled & is_telling).any():
         return probability
     verdicts = np.where(is_overruled, by_hand, measured)
     signs = np.select([np.isin(verdicts, SHOWN), np.isin(verdicts, EXTINCT)], [1, -1])

@@ -227,7 +227,7 @@ def _hand_on_decisions(
         steps=series.steps,
         chosen_by=choices[after.line_index].astype(np.uint8),
     )
-    set_labels(after, with_new_labels(labels_of(before), after.n_lines))
+    set_labels(after, with_new_labels(labels_of(before), after.n_lines), before)
     record = after.provenance["Stereo"]
     refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
     after.note(Series=record["Series"] | {"refits": refits})

@@ -65,6 +65,8 @@ def reconstruct_images(
         record["min_probability"] = options.min_probability
     if options.keep_look_alikes:
         record["keeps_look_alikes"] = True
+    if options.artefacts is not None:
+        record["artefacts"] = options.artefacts
 
     if recorded.is_planar:
         _refuse_refining(by_overlay.OBSTACLE if refine else "")
@@ -88,6 +90,8 @@ def reconstruct_images(
         obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
         if options.lines_without_depth:
             obstacle = "lines without depths were asked for"
+        if options.artefacts is not None:
+            obstacle = "artefacts were to be classified, which the fit of the contrast cannot do"
         if refine:
             _refuse_refining(obstacle)
         elif refine is not None:

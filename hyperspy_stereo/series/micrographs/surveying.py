@@ -5,6 +5,7 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 from functools import partial
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -19,7 +20,11 @@ from hyperspy_stereo.engines.multiview.specimen.survey import (
     list_fault_normals,
     survey_views,
 )
+from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.detection.features import Features
+from hyperspy_stereo.lines.detection.marks.dinov2 import find_artefact_pieces
+from hyperspy_stereo.lines.detection.pieces import Pieces
 from hyperspy_stereo.lines.series.findings import (
     Kind,
     Role,
@@ -44,8 +49,9 @@ def survey_specimen(
     crystal_to_foil: np.ndarray | None,
     record: dict[str, Any],
     features: Sequence[Features],
+    device: str | None = None,
 ) -> Survey:
-    """Return what posed views show; the `record` says whether look-alikes are kept."""
+    """Return what posed views show; the `record` says which artefacts are set aside."""
     follower = None
     if not geometry.has_tilts:
         follower = follow_in_foil(geometry.views, geometry.cameras, geometry.faces)
@@ -57,7 +63,10 @@ def survey_specimen(
         list_fault_normals(crystal, crystal_to_foil),
         follower=follower,
     )
-    result = survey(keeps_look_alikes=record.get("keeps_look_alikes", False))
+    classified = []
+    if (model := record.get("artefacts")) is not None:
+        classified = [_classify_curves(view, model, device) for view in geometry.views]
+    result = survey(record.get("keeps_look_alikes", False), classified=classified)
     if geometry.lines and not (result.geometry.lines or result.rings):
         warnings.warn(
             "All traced lines look like curtains, fringes or particles. They are kept so that you "
@@ -67,6 +76,13 @@ def survey_specimen(
         )
         return survey(keeps_look_alikes=True)
     return result
+
+
+def _classify_curves(view: LineView, model: str, device: str | None) -> list[np.ndarray]:
+    """Return the pieces (n, 2) of the curves of a view that DINOv2 takes for artefacts."""
+    pieces = Pieces.of_lines([evenly(curve, 1.0) for curve in view.curves])
+    is_artefact = find_artefact_pieces(-view.image, pieces, 1.0, model, device)
+    return list(compress(pieces.paths, is_artefact))
 
 
 def warn_of_findings(network: DislocationNetwork) -> None:

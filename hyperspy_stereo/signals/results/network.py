@@ -298,11 +298,12 @@ class DislocationNetwork(LineSet):
         "overlapped" by another, "not in view", in a "bend contour", in a "faint area" where no line
         shows, or "unclear". :meth:`evidence_table` is the short form for a paper. `measured` is the
         g·b that the contrast of that scan alone gives, and `g·b` is that of the line's vector;
-        either is NaN if it is unsure. `probability` is that of the likeliest vector, which is named
-        in `burgers` if it is probable enough and contradicts no junction; else `candidates` lists
-        the likeliest. `doubt` says why a line is flagged. Once a vector was set by hand,
-        `chosen_by` says "hand", "conservation" (it follows from that) or "fit". Once a visibility
-        was set by hand, `overruled` names its column.
+        either is NaN if it is unsure. The likeliest vector is named in `burgers` if it is probable
+        enough and contradicts no junction; else `candidates` lists the likeliest. `probability` is
+        that of `burgers`, or else of the set `vectors`, as in all tables and figures. `doubt` says
+        why a line is flagged. Once a vector was set by hand, `chosen_by` says "hand",
+        "conservation" (it follows from that) or "fit". Once a visibility was set by hand,
+        `overruled` names its column.
 
         `vectors` is the smallest probable set, and `class` that of :meth:`class_table`, each with a
         probability. `basis` says whether the invisibility criterion decides, or strength and side
@@ -319,7 +320,7 @@ class DislocationNetwork(LineSet):
 
     def evidence_table(
         self,
-        lines: int | Sequence[int] | None = None,
+        lines: int | str | Sequence[int | str] | None = None,
         *,
         indices: Sequence[int] | None = None,
         path: str | Path | None = None,
@@ -329,8 +330,8 @@ class DislocationNetwork(LineSet):
 
         Parameters
         ----------
-        lines : int or sequence of int, optional
-            Numbers of the lines, as figures print them; by default all lines.
+        lines : int, str or sequence of them, optional
+            Numbers or names of the lines, as figures print them; by default all lines.
         indices : sequence of int, optional
             Scans or images that get a column each, counted from 0. By default each known
             reflection has a column, with the median visibility in its images.
@@ -338,16 +339,16 @@ class DislocationNetwork(LineSet):
             A ``.csv`` or ``.tex`` file that receives the table. The LaTeX needs no package.
         answers : bool
             Whether `vectors`, `class` and `basis` of :meth:`contrast_table` follow. They always do
-            if a line has no depth.
+            if a line has no depth, and `vectors` does if a line has a set of vectors.
 
         Returns
         -------
         pandas.DataFrame
-            The number of each `line`; its vector `burgers`, or "undecided", or "none fits"; the
-            `probability` of that vector; and entries such as "invisible (0)", which are the
-            visibility of the line and the g·b of the vector. An asterisk marks what was set by
-            hand, † a reflection whose images disagree, and ! a visibility that contradicts the
-            vector.
+            The number of each `line`, and any `name`; its vector `burgers`, or "undecided", or
+            "none fits"; the `probability` of that vector, or else of the set `vectors`; and entries
+            such as "invisible (0)", which are the visibility of the line and the g·b of the vector.
+            An asterisk marks what was judged by eye or set by hand, † a reflection whose images
+            disagree, and ! a visibility that contradicts the vector.
 
         Raises
         ------
@@ -378,11 +379,11 @@ class DislocationNetwork(LineSet):
     def fault_table(self) -> pd.DataFrame:
         """Return a row for each stacking fault candidate or boundary in a series of images.
 
-        `kind` is "fault", or "boundary" for a region that crosses the field of view. Each stacking
-        fault has the `status` "candidate": it is often false, or at a wrong depth. `x`, `y` and `z`
-        are its middle. Its `area` is that in the image if there are no tilts. `plane` is given
-        where one close-packed plane fits the images. `partials` are the lines along a candidate.
-        :meth:`plot_scans` draws the outlines.
+        `kind` is "fault", or "boundary" for a region that crosses the field of view. A stacking
+        fault has the `status` "candidate", and is often false or at a wrong depth, until it is
+        "confirmed" in :meth:`inspect`. `x`, `y` and `z` are its middle. Its `area` is that in the
+        image if there are no tilts. `plane` is given where one close-packed plane fits the images.
+        `partials` are the lines along a fault. ``plot_scans(set_aside=True)`` draws the outlines.
         """
         from hyperspy_stereo.crystallography import tabulate_faults
 
@@ -481,7 +482,10 @@ class DislocationNetwork(LineSet):
             `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
             A series calls a node "crossing" if its lines keep their vectors and their directions,
-            and "unresolved" if micrographs leave it uncertain, or show more than four arms.
+            and "unresolved" if micrographs leave it uncertain, or show more than four arms. Its
+            nodes of three or more arms say by `is_fork` whether some vector does not pass through.
+            A "cut" is a node of two arms, at which the visibility of a line changes: a third arm
+            may be missing there, or two lines may have been traced as one.
 
         Examples
         --------
@@ -701,7 +705,7 @@ class DislocationNetwork(LineSet):
 
     def plot_evidence(
         self,
-        lines: int | Sequence[int] | None = None,
+        lines: int | str | Sequence[int | str] | None = None,
         *,
         indices: Sequence[int] | None = None,
         simulated: bool = False,
@@ -715,9 +719,9 @@ class DislocationNetwork(LineSet):
 
         Parameters
         ----------
-        lines : int or sequence of int, optional
-            Numbers of the lines, as figures print them. By default up to six long lines that most
-            images can judge, with different vectors.
+        lines : int, str or sequence of them, optional
+            Numbers or names of the lines, as figures print them. By default all lines that have
+            names, or else up to six long lines that most images can judge, with different vectors.
         indices : sequence of int, optional
             Scans or images that get a column each, counted from 0. By default each known
             reflection has a column.

@@ -25,6 +25,7 @@ from hyperspy_stereo.widgets.cell_output import (
 from hyperspy_stereo.widgets.view3d import rigid
 
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
+ANY_NUMBER = -1  # of positions, as for a polygon
 SHOWN_WARNINGS = (ImageQualityWarning, CalibrationWarning)
 
 
@@ -33,6 +34,12 @@ class Tool(NamedTuple):
 
     hint: str
     n_positions: int
+
+    def takes(self, n_positions: int) -> bool:
+        """Return whether a correction with so many positions can be one of this tool."""
+        return (
+            n_positions > 0 if self.n_positions == ANY_NUMBER else n_positions == self.n_positions
+        )
 
 
 class CorrectionPanel(LastingPanel):

@@ -25,7 +25,8 @@ from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
 # images and no results of their fits, 6 no verdicts, 7 no lines without depths, 8 no lines
-# that are set aside, and 9 no corrections of a single micrograph.
+# that are set aside, and 9 no corrections of a single micrograph, no marks, polygons and
+# names in a series, and no points that register its images.
 VERSION = 10
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
@@ -38,6 +39,7 @@ class Edit:
     the unit of its lines, and a refinement is a step without any. For the lines of a series, `scan`
     is the index of the scan or image that the positions are in, and `vector` the label of one that
     is set. `verdict` overrules that in the scan of the index `judged_scan`; "" restores it.
+    `name` is that which a line is given.
     """
 
     tool: str
@@ -46,12 +48,15 @@ class Edit:
     vector: str = ""
     judged_scan: int = 0
     verdict: str = ""
+    name: str = ""
 
     @property
     def arguments(self) -> tuple[Any, ...]:
         """What the call takes after its positions."""
         if self.tool == "overrule":
             return self.judged_scan, self.verdict or None
+        if self.tool == "set_name":
+            return (self.name,)
         return (self.vector,) if self.tool == "set_vector" else ()
 
     @property
@@ -59,7 +64,9 @@ class Edit:
         """The call as Python."""
         positions = (", ".join(f"{value:g}" for value in position) for position in self.positions)
         arguments = [f"({position})" for position in positions]
-        arguments += [repr(each).replace("'", '"') for each in self.arguments]
+        arguments += [
+            f'"{each}"' if isinstance(each, str) else repr(each) for each in self.arguments
+        ]
         return f"editor.{self.tool}({', '.join(arguments)})"
 
     def scaled(self, factors: tuple[float, float, float]) -> Edit:
@@ -106,9 +113,13 @@ class EditFile:
         self._texts: list[tuple[DislocationNetwork, bytes]] = []  # that were written last
         self._last_seen = self._read()
         self._content = self._parse(self._last_seen)  # as this editor has opened it
+        #: Corresponding points by the index of an image, which come before all corrections.
+        self.points: dict[int, Any] = {}
         if self._content is None:
             check_writable(self.path)
             return
+        with whole_file(self.path, "file of edits"):
+            self.points = {int(n): each for n, each in self._content.get("points", {}).items()}
         found = SOURCES_WITHOUT_LINES.get(self._content["version"]) or self._content.get("source")
         if found != source:
             raise ValueError(
@@ -126,6 +137,15 @@ class EditFile:
         assert self._content is not None
         values = np.ascontiguousarray(np.nan_to_num(array), np.float32)
         return self._content.get("image") == f"{zlib.crc32(values.tobytes()):08x}"
+
+    def check_source(self, image: np.ndarray) -> None:
+        """Refuse a first image of a series that is not the one of the file."""
+        assert self._content is not None
+        if not is_same_image(self._content["image"], image_fingerprint(image)):
+            raise ValueError(
+                f"The points in {self.path.name} were clicked on another series. Open the file "
+                "with that series, and give each series a file of its own."
+            )
 
     def corrections_for(self, lines: DislocationNetwork, image: np.ndarray) -> Corrections:
         """Return the corrections, in the calibration of the `lines` that an `image` gives now."""
@@ -200,6 +220,7 @@ class EditFile:
             "edits": [vars(step) for step in steps],
             "n_made": len(corrections.edits),
             "image": self._image,
+            "points": self.points,
         }
         entries = {name: json.dumps(value).encode() for name, value in content.items()}
         by_step = _join_as_json(dict(zip(corrections.fits, fits, strict=True)))
@@ -227,7 +248,7 @@ class EditFile:
                 return None
             content = json.loads(text)
             check_format(content, FORMAT, VERSION)
-            return content if content["edits"] else None
+            return content if content["edits"] or content.get("points") else None
 
     def _doubt_without_lines(self, lines: DislocationNetwork, image: np.ndarray) -> str:
         """Say what is assumed in repeating the positions of a file that has nothing else."""
@@ -260,6 +281,7 @@ def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:
         vector=str(entry.get("vector", "")),
         judged_scan=int(entry.get("judged_scan", 0)),
         verdict=str(entry.get("verdict", "")),
+        name=str(entry.get("name", "")),
     )
 
 

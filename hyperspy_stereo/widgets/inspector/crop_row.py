@@ -63,14 +63,17 @@ class CropRow:
         series = series_of(network, "inspect")
         measured = series.g_dot_b[np.searchsorted(network.line_index, row.line)]
         for picture, entry in zip(self.pictures, row.entries, strict=True):
-            svg = _draw_svg(self._crop(network, row.line, entry.image)) if series.images else ""
+            svg = self.draw(network, row.line, entry.image)
             picture.value = svg + _write_caption(entry, measured[entry.image])
 
-    def _crop(self, network: DislocationNetwork, line: int, image: int) -> Crop:
+    def draw(self, network: DislocationNetwork, line: int, image: int) -> str:
+        """Return the SVG of a line in a recording, both given by their index."""
+        if not (images := series_of(network, "inspect").images):
+            return ""
         if image not in self._contrast_ranges:
-            pixels = series_of(network, "inspect").images[image]
-            self._contrast_ranges[image] = measure_contrast_range(pixels)
-        return crop_line(network, line, image, contrast_range=self._contrast_ranges[image])
+            self._contrast_ranges[image] = measure_contrast_range(images[image])
+        contrast_range = self._contrast_ranges[image]
+        return _draw_svg(crop_line(network, line, image, contrast_range=contrast_range))
 
 
 def next_verdict(measured: Verdict, present: Verdict) -> Verdict | None:

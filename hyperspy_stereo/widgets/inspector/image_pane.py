@@ -11,14 +11,14 @@ from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import RendererAgg
 from matplotlib.collections import LineCollection
 
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import list_named_lines, titles_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
+from hyperspy_stereo.widgets.editing.editor_canvas import LOST, EditorCanvas
 
 WIDTH_PX = 352  # and the greatest height, on a laptop
 ARROW_SIZE_PT = 9.0
@@ -44,6 +44,10 @@ class ImagePane(EditorCanvas):
         (self.guide,) = self.ax.plot([], [], "--", color=OKABE_ITO["green"], lw=1.6)
         self._set_aside = LineCollection([], color=OKABE_ITO["sky"], lw=1.6)
         self.ax.add_collection(self._set_aside, autolim=False)
+        self._lost = LineCollection([], color=LOST, lw=1.8)
+        self._outlines = LineCollection([], color="white", lw=1, linestyles="--")
+        for collection in (self._lost, self._outlines):
+            self.ax.add_collection(collection, autolim=False)
         self._network = lines
         self._side_px = WIDTH_PX
         self._is_dotted = np.zeros(0, bool)
@@ -95,9 +99,10 @@ class ImagePane(EditorCanvas):
         n_in_view = np.bincount(lines.line_index[((points > low) & (points < high)).all(axis=1)])
         # One line more than can be numbered tells the labels that they are in a crowd.
         n_chosen = min(int(np.count_nonzero(n_in_view)), MAX_NUMBERED_LINES + 1)
-        chosen = np.argsort(-n_in_view, kind="stable")[:n_chosen]
+        is_named = np.isin(range(len(n_in_view)), list_named_lines(lines)) & (n_in_view > 0)
+        chosen = np.lexsort([-n_in_view, ~is_named])[:n_chosen]
         paths = [self._paths[line] for line in chosen]
-        numbers = np.array(labels_of(lines), str)[chosen].tolist()
+        numbers = np.array(titles_of(lines), str)[chosen].tolist()
         corner = g_arrow(self.ax, lines, 9.0)
         labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, [self._bar, *corner])
         arrows = sense_arrows(
@@ -120,6 +125,13 @@ class ImagePane(EditorCanvas):
         if paths or len(self._set_aside.get_segments()):
             self._set_aside.set_segments(paths)
             self._redraw()
+
+    def show_sorting(self, lost: list[np.ndarray], outlines: list[np.ndarray]) -> None:
+        """Show the paths (n, 2) of the lines that a mark has just taken, and those of polygons."""
+        for collection, paths in ((self._lost, lost), (self._outlines, outlines)):
+            if paths or len(collection.get_segments()):
+                collection.set_segments(paths)
+                self._redraw()
 
     def show_guide(self, ends: np.ndarray) -> None:
         """Show the straight line (2, 2) on which the next click belongs."""

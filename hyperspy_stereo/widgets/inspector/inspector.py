@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 import numpy as np
 from matplotlib.collections import LineCollection
@@ -22,7 +22,7 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
 from hyperspy_stereo.engines.multiview.planar.following import Follower
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths, require_depths
-from hyperspy_stereo.lines.series.findings import ALL_IMAGES, Finding
+from hyperspy_stereo.lines.series.findings import Finding
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
@@ -36,7 +36,7 @@ from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.series.by_hand import overruling
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
-from hyperspy_stereo.series.by_hand.restoring import forget_finding, list_restorable
+from hyperspy_stereo.series.by_hand.restoring import bring_back, list_restorable
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results import chosen_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -240,15 +240,25 @@ class Inspector(Editor):
         ``plot_scans(set_aside=True)`` shows these lines. With tilts, ``refine()`` then finds its
         Burgers vector.
         """
-        position, restorable = checked_position(at), self._restorable
-        distances = [
-            np.hypot(*(trace.points[:, :2] - position[:2]).T).min() for _, trace in restorable
-        ]
-        if min(distances, default=np.inf) > RADIUS_PX * self._seen.view_geometry.scan_step:
+        position = checked_position(at)
+        finding, distance = self._find_restorable(position)
+        if finding is None or distance > RADIUS_PX * self._seen.view_geometry.scan_step:
             raise nothing_near(self._seen, "excluded line", position)
-        finding, trace = restorable[int(np.argmin(distances))]
-        change = Change({self.lines.n_lines: trace})
-        return self._corrected("restore", lambda _: change, position, restored=finding)
+        return self._bring_back("restore", [finding], position)
+
+    def _find_restorable(self, position: np.ndarray) -> tuple[Finding | None, float]:
+        """Return the nearest line that is set aside in the inspected image, and its distance."""
+        distances = [
+            (finding, float(np.hypot(*(trace.points[:, :2] - position[:2]).T).min()))
+            for finding, trace in self._restorable
+        ]
+        return min(distances, key=lambda pair: pair[1], default=(None, np.inf))
+
+    def _bring_back(self, tool: str, findings: list[Finding], position: np.ndarray) -> Self:
+        """Make lines of some findings, and select the first of them."""
+        lines = bring_back(self.lines, findings, lambda: self._follower)
+        self.selected = self.lines.n_lines
+        return self._changed(tool, lines, position)
 
     @property
     def _restorable(self) -> list[tuple[Finding, Trace]]:
@@ -300,8 +310,8 @@ class Inspector(Editor):
             Index of the scan or image that is judged, from 0.
         verdict : str or None
             "strong" or "visible" exclude g·b = 0, and "residual" or "invisible" demand it.
-            "overlapped", "not in view" and "bend contour" leave g·b open. None restores the
-            measured visibility.
+            "unclear", "overlapped", "not in view" and "bend contour" leave g·b open. None restores
+            the measured visibility.
         """
         self._check_index(index, "overrule")
         choices = {each.label: each for each in Verdict} | {None: None}
@@ -345,11 +355,7 @@ class Inspector(Editor):
         return self._scan.refine(self.lines, self._foil, show_progressbar)
 
     def _corrected(
-        self,
-        tool: str,
-        correct: Callable[..., Change],
-        *positions: ArrayLike,
-        restored: Finding | None = None,
+        self, tool: str, correct: Callable[..., Change], *positions: ArrayLike
     ) -> Inspector:
         """Apply a correction at some positions, and select the line that it has changed."""
         checked = [checked_position(position) for position in positions]
@@ -361,24 +367,19 @@ class Inspector(Editor):
         by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
         warn_of_lost_vectors(self.lines, change)
         log.added_to(lines, "edit")
-        if restored is not None:
-            forget_finding(lines, restored)
         if by_hand is not None and lines.burgers is not None:
             if tool != "drag":
-                self._follow_depthless(lines, change, restored)
+                self._follow_depthless(lines, change)
             judge_new_lines(lines)
             lines = overruling.with_verdicts(lines, by_hand)
         self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
 
-    def _follow_depthless(
-        self, lines: DislocationNetwork, change: Change, restored: Finding | None
-    ) -> None:
+    def _follow_depthless(self, lines: DislocationNetwork, change: Change) -> None:
         """Find in all images what a change has made of lines without depths."""
         depthless = np.flatnonzero(find_depthless_lines(self.lines))
-        is_of_one_image = restored is not None and restored.image != ALL_IMAGES
         is_redrawn = np.isin(list(change.traces), depthless).any()
-        is_concerned = not has_depths(lines) or is_redrawn or is_of_one_image
+        is_concerned = not has_depths(lines) or is_redrawn
         if is_concerned and (changed := find_new_lines(self.lines, lines)):
             follow_changed_lines(lines, changed, self._scan_index, self._follower)
 

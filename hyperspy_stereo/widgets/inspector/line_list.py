@@ -10,7 +10,7 @@ import ipywidgets as widgets
 import numpy as np
 
 from hyperspy_stereo.crystallography.structure.shapes import path_label
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of, list_named_lines, titles_of
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
@@ -55,7 +55,8 @@ class LineList:
         row = ROW if g_dot_b is not None and np.isfinite(g_dot_b).any() else ROW_WITHOUT_G_DOT_B
         names = escape(_unbroken(row.format("line", "length", "z", "g·b", "vector")))
         self._header.value = f"{STYLE}<b>{names}</b>"
-        for number in np.argsort(labels).tolist():
+        titles = titles_of(lines)
+        for number in dict.fromkeys([*list_named_lines(lines), *np.argsort(labels).tolist()]):
             path = paths[number]
             order = np.nan if g_dot_b is None else g_dot_b[path[0]]
             signed = b"" if lines.burgers is None else lines.burgers[path].tobytes()
@@ -68,7 +69,7 @@ class LineList:
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
             text = row.format(
-                f"{'!' if has_jump[number] else ''}{labels[number]}",
+                f"{'!' if has_jump[number] else ''}{titles[number]}",
                 _short(lengths[number]),
                 "–" if np.isnan(depths[path]).any() else _short(depths[path].mean()),
                 "" if np.isnan(order) else f"{order:+g}" if order else "0",

@@ -56,7 +56,7 @@ class OtherScan:
             confidence=lines.confidence,
         )
         seen.burgers, seen.crystal_frame = lines.burgers, lines.crystal_frame
-        set_labels(seen, labels_of(lines))
+        set_labels(seen, labels_of(lines), lines)
         return seen
 
     def in_first_scan(self, change: Change) -> Change:

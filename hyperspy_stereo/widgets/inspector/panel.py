@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from html import escape
+from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import ipywidgets as widgets
@@ -13,6 +14,7 @@ from matplotlib import colormaps
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.chosen_area import list_outlines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
@@ -25,17 +27,22 @@ from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, pn
 from hyperspy_stereo.runtime.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
+from hyperspy_stereo.series.by_hand.restoring import list_fault_outlines
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
+from hyperspy_stereo.widgets.editing.room import Room
 from hyperspy_stereo.widgets.inspector import crop_row
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
 from hyperspy_stereo.widgets.inspector.line_list import LineList
-from hyperspy_stereo.widgets.inspector.room import Room
 from hyperspy_stereo.widgets.inspector.section import depth_jumps
 from hyperspy_stereo.widgets.inspector.section_pane import SIZE_INCH as SECTION_INCH
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
 from hyperspy_stereo.widgets.inspector.series_bar import VECTOR_HEIGHT_PX, SeriesBar
+from hyperspy_stereo.widgets.inspector.sorting_bar import SortingBar
+from hyperspy_stereo.widgets.inspector.wording import describe_vector
+from hyperspy_stereo.widgets.questions import pane as question_pane
+from hyperspy_stereo.widgets.questions.question import round_position
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
@@ -44,6 +51,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
 CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete", "restore")
+POLYGON_TOOLS = ("keep", "exclude")
+FREE_TOOLS = ("draw", "restore", "accept", "confirm_fault")  # whose clicks are on no counted line
 TOOLS_PX = 490  # width of the buttons of up to eight tools
 REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers vector."
 SELECT_HINT = (
@@ -52,16 +61,20 @@ SELECT_HINT = (
 SERIES_HINT = (
     " Click a crop below to overrule its visibility. A line is dotted where it is not seen."
 )
+QUESTION_HINT = (
+    "Answer by the keys in brackets. The pointers stand beside the line, and the mouse shows its "
+    "course. Click <i>Questions</i> again to return to the lines."
+)
 DEPTH_HINT = "Click a point of a line, switch to another {noun}, and click the same point there."
 # The panes fit beside JupyterLab's file browser at 1280 x 800 px. Further room goes to the image.
 WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 834, 48, 112
+SORTING_ROW_PX = 16  # that the second row of tools of a series takes from the status
 SCENE_WIDTH_PX, LIST_WIDTH_PX, LIST_HEIGHT_PX = 244, 224, 250
 MAX_IMAGE_PX = 1100  # a larger image is slow to follow the mouse
 AROUND_IMAGE_PX = 340  # height of all rows above and below it
 SCENE_TOOLS_PX = 26  # height of the icons above the scene
 CLICK_RADIUS_PX = 8.0  # on the screen, within which a click means a line at any zoom
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
-DIGITS = 5  # of a clicked position, so that the code repeats it exactly
 STYLE = """
 .stereo-text .widget-html-content { line-height: 16px; }
 .stereo-pane :is(.jupyter-matplotlib, .jupyter-matplotlib-canvas-div) { margin: 0; }
@@ -90,6 +103,7 @@ class Panel:
         self._shown: DislocationNetwork | None = None
         self._in_scene: DislocationNetwork | None = None
         self._marked: int | None = None  # the line that was selected at the last refresh
+        self._first_selected = inspector.selected
         self._panes: _ScanPanes | None = None
         self._clicks: list[np.ndarray] = []
         self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
@@ -104,7 +118,7 @@ class Panel:
         self.table = LineList(list_size, inspector.select)
         select_hint = SELECT_HINT if self._has_depths else "Click a line in the image or the table."
         self._hints = {"select": select_hint + is_series * SERIES_HINT}
-        self.status = _text(self._hints["select"], STATUS_HEIGHT_PX)
+        self.status = _text(self._hints["select"], STATUS_HEIGHT_PX - is_series * SORTING_ROW_PX)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
         self._facts = _text("", PROOF_HEIGHT_PX)
 
@@ -115,19 +129,28 @@ class Panel:
             scene = self._build_scene(list_height)
             right.children = [self._section_box, widgets.HBox([scene, self.table.widget])]
         right.layout.margin = "0 0 4px 8px"
-        panes = widgets.HBox([left, right], layout={"flex_flow": "row wrap"})  # on a narrow page
+        right.layout.flex = "0 0 auto"
+        # On a narrow page the panes scroll: below each other they would be higher than a screen.
+        self._lines_pane = widgets.HBox([left, right], layout={"overflow": "auto hidden"})
         self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
         self.series_bar = None
+        self.sorting_bar: SortingBar | None = None
+        self.question_pane: question_pane.QuestionPane | None = None
         if is_series:
             callbacks = self._switch, self._go_to, self._set_vector, self._overrule
             self.series_bar = SeriesBar(inspector, *callbacks)
             self.series_bar.difference.observe(lambda _: self._show_difference(), "value")
             right.children += (self.series_bar.vector,)
             self._below = self.series_bar.evidence
-        style = widgets.HTML(f"<style>{STYLE}{crop_row.STYLE}</style>", layout={"display": "none"})
+        styles = STYLE + crop_row.STYLE + question_pane.STYLE
+        style = widgets.HTML(f"<style>{styles}</style>", layout={"display": "none"})
         self.room = Room()
         self.room.observe(lambda _: self._fill_room(), "size")
-        rows = [style, self._tool_bar(), self.status, panes, self._below, self.room]
+        tools = self._tool_bar()
+        if is_series:
+            tools = widgets.VBox([tools, self._build_sorting()]).add_class("stereo-compact")
+        self._middle = widgets.VBox([self._lines_pane])
+        rows = [style, tools, self.status, self._middle, self._below, self.room]
         self.widget = widgets.VBox(rows)
         self.refresh()
 
@@ -161,10 +184,61 @@ class Panel:
         controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
         return widgets.HBox(controls, layout={"flex_flow": "row wrap"})
 
+    def _build_sorting(self) -> widgets.HBox:
+        inspector = cast("SeriesInspector", self._inspector)
+        self.sorting_bar = bar = SortingBar(inspector, self._middle_of)
+        self._hints |= bar.hints
+        bar.tool.observe(self._chosen, "value")
+        bar.asks.observe(self._switch_pane, "value")
+        return bar.widget
+
+    @property
+    def _chosen_tool(self) -> str:
+        """The tool that is pressed in either row."""
+        return self.tool.value or (self.sorting_bar and self.sorting_bar.tool.value) or "select"
+
+    # Questions -------------------------------------------------------------------------------
+
+    def open_questions(self) -> None:
+        """Show the questions in place of the lines."""
+        assert self.sorting_bar is not None
+        self.sorting_bar.asks.value = True
+
+    def _switch_pane(self, change: dict[str, Any]) -> None:
+        inspector = cast("SeriesInspector", self._inspector)
+        assert self.series_bar is not None
+        self.question_pane = None
+        if change["new"]:
+            crops = self.series_bar.crops
+            self.question_pane = question_pane.QuestionPane(
+                inspector, lambda *which: crops.draw(inspector.lines, *which), describe_vector
+            )
+            prepare_for_mouse(self.question_pane.widget)
+            if inspector.selected == self._first_selected:  # which the user has not chosen
+                inspector.selected = None
+        self.status.value = QUESTION_HINT if change["new"] else self._hints[self._chosen_tool]
+        # The lines stay in the page, since a canvas that is put back has lost its size.
+        self._lines_pane.layout.display = "none" if change["new"] else None
+        self._below.layout.display = None
+        asked = [] if self.question_pane is None else [self.question_pane.widget]
+        self._middle.children = self._lines_pane, *asked
+        self.refresh()
+
     # Drawing ---------------------------------------------------------------------------------
 
     def refresh(self) -> None:
         """Show the inspector's lines and its selection in all panes."""
+        if self.question_pane is not None:
+            self._inspector.selected = self.question_pane.choose_line()
+            self.question_pane.refresh()
+            self._below.layout.display = "none" if self.question_pane.asks_for_points else None
+        else:
+            self._refresh_lines()
+        if self.series_bar is not None and self.sorting_bar is not None:
+            self.series_bar.refresh()
+            self.sorting_bar.refresh(len(cast("SeriesInspector", self._inspector).questions))
+
+    def _refresh_lines(self) -> None:
         lines, number = self._inspector._seen, self._inspector.selected
         previous = self._panes
         keeps_section = False
@@ -190,8 +264,6 @@ class Panel:
         self._marked = number
         if self.series_bar is None:
             self._show_proof(lines, number)
-        else:
-            self.series_bar.refresh()
 
     def _show_scan(self, lines: DislocationNetwork) -> None:
         """Put in the panes of the inspector's scan; each scan keeps its sliders."""
@@ -242,9 +314,25 @@ class Panel:
         self.table.show(network, depths, self._has_jump, g_dot_b)
 
     def _show_set_aside(self) -> None:
-        """Show the lines that can be brought back, while that tool is chosen."""
-        restorable = self._inspector._restorable if self.tool.value == "restore" else []
-        self.image.show_set_aside([trace.points[:, :2] / self._step for _, trace in restorable])
+        """Show what the chosen tool can bring back or confirm, and what was sorted out."""
+        inspector, tool = self._inspector, self._chosen_tool
+        restorable = inspector._restorable if tool in ("restore", "accept") else []
+        paths = [trace.points[:, :2] / self._step for _, trace in restorable]
+        index, corner = inspector._scan_index, inspector._evidence.corner
+        if tool == "confirm_fault":
+            paths = [outline + corner for _, outline in list_fault_outlines(inspector.lines, index)]
+        self.image.show_set_aside(paths)
+
+        lost = []
+        if inspector._made and (step := inspector._made[-1]).edit.tool == "reject":
+            before = inspector._in_this_scan(step.before)
+            is_lost = ~np.isin(labels_of(before), labels_of(inspector.lines))
+            lost = list(compress(before.split_by_line(before.points_in_scan[:, :2]), is_lost))
+        polygons = [each.vertices for each in list_outlines(inspector.lines) if each.image == index]
+        outlines = [np.vstack([each, each[0]]) + corner for each in polygons]
+        if tool in POLYGON_TOOLS and len(self._clicks) > 1:
+            outlines.append(np.array(self._clicks) / self._step)
+        self.image.show_sorting(lost, outlines)
 
     def _show_difference(self) -> None:
         """Show the difference in place of the image while its box is ticked."""
@@ -295,11 +383,17 @@ class Panel:
 
     # Mouse -----------------------------------------------------------------------------------
 
-    def _chosen(self, _: Any) -> None:
+    def _chosen(self, change: dict[str, Any]) -> None:
+        if change["new"] is None:  # released, as a tool of the other row was chosen
+            return
+        if self.sorting_bar is not None:
+            other = self.tool if change["owner"] is self.sorting_bar.tool else self.sorting_bar.tool
+            other.value = None
+            self.sorting_bar.asks.value = False
         self._clicks, self._sighting = [], None
         self._show_set_aside()
         self.image.mark(self._inspector.selected, [])
-        self.status.value = self._hints[self.tool.value]
+        self.status.value = self._hints[self._chosen_tool]
 
     def _switch(self, index: int) -> None:
         inspector = cast("SeriesInspector", self._inspector)  # no other offers a second scan
@@ -339,8 +433,9 @@ class Panel:
         inspector._try(inspector.overrule, self._middle_of(number), index, label)
 
     def _middle_of(self, number: int) -> np.ndarray:
-        points = self._traces[number].points
-        return _rounded(points[len(points) // 2])
+        seen = self._inspector._seen
+        points = seen.view_geometry.upright(seen.points[seen.line_index == number])
+        return round_position(points[len(points) // 2])
 
     def _refine(self, button: widgets.Button) -> None:
         button.disabled, self.progress.layout.visibility = True, "visible"
@@ -355,18 +450,35 @@ class Panel:
         self.status.value, self.progress.value = f"{escape(stage)} …", fraction
 
     def _clicked_image(self, pixel: tuple[float, float]) -> None:
-        position, tool = self._step * np.array(pixel), self.tool.value
-        is_on_line = tool in ("select", "cut", "delete", "join")
+        position, tool = self._step * np.array(pixel), self._chosen_tool
+        is_on_line = tool in ("select", "cut", "delete", "join", "reject", "set_name")
         if is_on_line or (tool == "extend" and not self._clicks):
             position = self._snap_to_line(position)
         if tool == "select":
             self._select_at(position)
         elif tool == "depth":
             self._sight(position)
-        elif tool in ("draw", "restore") or (tool == "extend" and self._clicks):
+        elif tool in POLYGON_TOOLS:
+            self._add_vertex(position)
+        elif tool in FREE_TOOLS or (tool == "extend" and self._clicks):
             self._clicked(position)
         else:
             self._clicked(self._on_selected_line(position, is_end=tool in ("join", "extend")))
+
+    def _add_vertex(self, position: np.ndarray) -> None:
+        """Go on with a polygon, which a click on its first or last vertex closes."""
+        inspector, tool = self._inspector, self._chosen_tool
+        radius = CLICK_RADIUS_PX * self.image.screen_pixel * self._step
+        ends = [*self._clicks[:1], *self._clicks[-1:]]
+        if any(np.linalg.norm(position - end) <= radius for end in ends):
+            inspector._try(getattr(inspector, tool), *self._clicks)
+            return
+        self._clicks.append(
+            round_position(self._step * self.image.snap_to_border(position / self._step))
+        )
+        self.image.mark(inspector.selected, [click / self._step for click in self._clicks])
+        self._show_set_aside()
+        self.status.value = f"Point {len(self._clicks)} is set. {self._hints[tool]}"
 
     def _snap_to_line(self, position: np.ndarray) -> np.ndarray:
         """Move a click onto a line that is near on the screen, but many pixels of a field away."""
@@ -412,16 +524,17 @@ class Panel:
         points = points[[0, -1]] if is_end else points
         distances = np.hypot(*(points[:, :2] - position).T)
         point = points[distances.argmin()]
-        is_taken = any(np.array_equal(_rounded(point), click) for click in self._clicks)
+        is_taken = any(np.array_equal(round_position(point), click) for click in self._clicks)
         is_near = distances.min() < SELECTED_RADIUS_PX * self._step
         return point if is_near and not is_taken else position
 
     def _clicked(self, position: np.ndarray) -> None:
         """Use the chosen tool at a position of the image or the section."""
-        inspector, tool = self._inspector, self.tool.value
-        if tool in CLICK_TOOLS:
-            self._clicks.append(_rounded(position))
-        if tool not in CLICK_TOOLS:  # in the section: show where that is
+        inspector, tool = self._inspector, self._chosen_tool
+        is_click_tool = tool in inspector._tools and tool not in POLYGON_TOOLS
+        if is_click_tool:
+            self._clicks.append(round_position(position))
+        if not is_click_tool:  # in the section: show where that is
             self.image.mark(inspector.selected, [position[:2] / self._step])
         elif len(self._clicks) < inspector._tools[tool].n_positions:
             self.image.mark(inspector.selected, [click[:2] / self._step for click in self._clicks])
@@ -429,11 +542,7 @@ class Panel:
             inspector._try(getattr(inspector, tool), *self._clicks)
 
     def _dragged(self, start: np.ndarray, goal: np.ndarray) -> None:
-        self._inspector._try(self._inspector.drag, _rounded(start), _rounded(goal))
-
-
-def _rounded(position: np.ndarray) -> np.ndarray:
-    return np.array([float(f"{value:.{DIGITS}g}") for value in position])
+        self._inspector._try(self._inspector.drag, round_position(start), round_position(goal))
 
 
 def _fixed(children: list[Any], width: int, height: int) -> widgets.Box:

@@ -102,8 +102,10 @@ class SeriesBar:
         self.candidates = [widgets.Button() for _ in range(N_CANDIDATES)]
         for button in self.candidates:
             button.layout = rigid(CANDIDATE_PX) | {"display": "none"}
-            button.tooltip = "Give the line this vector, for the sense of its arrow"
-            button.on_click(lambda button: on_vector(button.description.partition("]")[0] + "]"))
+            button.tooltip = (
+                "Give the line this vector, for the sense of its arrow; likeliest first"
+            )
+            button.on_click(lambda button: on_vector(button.description))
         self.other = widgets.Dropdown(options=["set b…", *self._vectors], layout=rigid(82))
         self.other.observe(lambda _: self.other.index and on_vector(self.other.value), "value")
         choices = widgets.HBox([*self.candidates, self.other])
@@ -166,13 +168,13 @@ class SeriesBar:
             self.crops.show(lines, row)
             length = f"{lines.line_lengths[number]:.4g} {escape(lines.units)}"
             self.facts.value = (
-                f"<b>Line {row.number}</b>: {length}; {describe_vector(lines, row)}<br>"
+                f"<b>Line {row.title}</b>: {length}; {describe_vector(lines, row)}<br>"
                 f"{describe_remaining(lines, number)}"
             )
             if self._vectors:
                 probability = series_of(lines, "inspect").probability[lines.line_index == number][0]
         for button, vector in zip(self.candidates, np.argsort(-probability), strict=False):
-            button.description = f"{self._vectors[vector]} {probability[vector]:.0%}"
+            button.description = self._vectors[vector]
             button.layout.display = None if probability[vector] >= MIN_PROBABILITY else "none"
 
     def _go_to_next_doubt(self, _: Any) -> None:

@@ -59,10 +59,10 @@ def check_fit(lines: DislocationNetwork) -> None:
     _poses_of(lines)
 
 
-def first_of_images(
+def match_images(
     signals: Sequence[Signal2D] | str | Path, lines: DislocationNetwork
-) -> np.ndarray:
-    """Return the first image of a series as it was given; refuse `signals` that lack any."""
+) -> tuple[list[Signal2D], np.ndarray]:
+    """Return the signal of each image of a series, and the first image as it was given."""
     record = series_record(lines)
     if not isinstance(signals, Sequence | Path):
         raise TypeError(
@@ -72,7 +72,7 @@ def first_of_images(
     detector_radius = 1.0
     if record.get("collection_angle") and record.get("convergence_angle"):
         detector_radius = record["collection_angle"] / np.ravel(record["convergence_angle"])[0]
-    by_index, refusals = {}, []
+    by_index, refusals, first = {}, [], np.zeros((0, 0))
     for number, signal in enumerate(open_images(signals)):
         try:
             check_kind(signal, f"images[{number}]")
@@ -83,7 +83,8 @@ def first_of_images(
         fingerprint = image_fingerprint(image)
         for index, recorded in enumerate(record["fingerprints"]):
             if is_same_image(fingerprint, recorded):
-                by_index[index] = image
+                by_index[index] = signal
+                first = image if index == 0 else first
     missing = [
         f"{name} under g = {g}" if g else name
         for index, (name, g) in enumerate(zip(record["names"], record["g"], strict=True))
@@ -95,7 +96,7 @@ def first_of_images(
             f"all {len(record['names'])} images as reconstruct_series() got them, without binning "
             f"or cropping them since.{''.join(refusals)}"
         )
-    return by_index[0]
+    return [by_index[index] for index in sorted(by_index)], first
 
 
 def check_same_parts(stored: DislocationNetwork, present: DislocationNetwork, name: str) -> None:

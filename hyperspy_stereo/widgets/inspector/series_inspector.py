@@ -3,29 +3,42 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import cached_property
+from itertools import compress, takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
-from hyperspy_stereo.engines.light_field.by_hand.picking import point_at
+from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
+from hyperspy_stereo.geometry.polygon import check_polygon
+from hyperspy_stereo.lines.detection.marks.corrections import FALSE, TRUE
+from hyperspy_stereo.lines.record.labels import find_free_name, names_of, set_name
+from hyperspy_stereo.lines.series.chosen_area import Outline, Use, list_outlines
 from hyperspy_stereo.lines.series.depthless import has_depths, require_depths
+from hyperspy_stereo.lines.series.findings import Finding, list_set_aside
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
     is_by_geometry,
     recording_noun,
     scan_names,
     series_of,
     series_record,
 )
-from hyperspy_stereo.records.provenance import variable_name
+from hyperspy_stereo.lines.series.verdicts import overruled
+from hyperspy_stereo.records.provenance import stereo_entry, variable_name
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.series.by_hand import registering, restoring
+from hyperspy_stereo.series.by_hand.marking import TracedLines
+from hyperspy_stereo.series.by_hand.outlining import narrow_area
 from hyperspy_stereo.series.by_hand.refit import (
     refit_geometry,
     refit_network,
@@ -36,12 +49,16 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
+from hyperspy_stereo.widgets.cell_output import prepare_for_mouse
+from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import series_images
 from hyperspy_stereo.widgets.inspector.evidence import Evidence
-from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan, checked_position
+from hyperspy_stereo.widgets.inspector.inspector import TOOLS, Inspector, OpenScan, checked_position
 from hyperspy_stereo.widgets.inspector.other_scan import index_in_series, other_scan_of
+from hyperspy_stereo.widgets.marking.point_marker import PointMarker
+from hyperspy_stereo.widgets.questions.question import Question, ask_for_points, ask_for_verdicts
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -54,6 +71,19 @@ MAX_MISS_PX = 4.0  # of a position in the second scan, from where the point can 
 FACE_MARGIN = 0.2  # fraction of the thickness by which a point may be outside the fitted foil
 
 
+SORTING_TOOLS = {
+    "reject": Tool("Click a false line. All that look like it go too, from all images.", 1),
+    "accept": Tool("Click a true line, also a blue one. All that look like it count too.", 1),
+    "keep": Tool("Click the corners of the area to keep, then the first one again.", ANY_NUMBER),
+    "exclude": Tool("Click the corners of an area to exclude, then the first again.", ANY_NUMBER),
+    "keep_only": Tool("Name the lines to keep, and click Only named.", ANY_NUMBER),
+    "confirm_fault": Tool("Click into a blue outline if you see a stacking fault there.", 1),
+    "set_name": Tool("Click a line to name it by the next letter. Questions on it come first.", 1),
+}
+MARKS = {"reject": FALSE, "accept": TRUE}
+NEXT_STEP = "Go on with another image, or click <i>Register</i>."
+
+
 class SeriesInspector(Inspector):
     """An `Inspector` with all scans or images of a series; positions are in the one that it shows.
 
@@ -61,6 +91,8 @@ class SeriesInspector(Inspector):
     first pixel of the image as it was given, whatever was binned or cropped for the fit. In the
     other images they count from the first pixel that is shown.
     """
+
+    _tools = TOOLS | SORTING_TOOLS
 
     def __init__(
         self,
@@ -71,6 +103,8 @@ class SeriesInspector(Inspector):
     ) -> None:
         series_of(lines, "inspect")
         self._foil, self._show_progressbar = None, show_progressbar
+        self._points: registering.Points = {}
+        self._last_questions: tuple[DislocationNetwork, list[Question]] | None = None
         if not kind_of(lines).has_views:
             self._open_images(scans, lines, path)
             return
@@ -92,21 +126,234 @@ class SeriesInspector(Inspector):
         series_images.check_fit(lines)
         if not has_depths(lines):
             self._why_not_refined = "Without tilts, each correction is judged at once."
-        first = series_images.first_of_images(images, lines)
-        file, saved = None, Corrections(lines)
-        if path is not None:
-            file = EditFile(path, "scan")
-            if file.lacks_lines:
-                raise ValueError(
-                    f"The corrections in {file.path.name} were made on a scan: give another file."
-                )
+        self._scans = []
+        file = None if path is None else EditFile(path, "scan")
+        if file is not None and file.lacks_lines:
+            raise ValueError(
+                f"The corrections in {file.path.name} were made on a scan: give another file."
+            )
+        maker = _call_of(images, lines)
+        self._images, first = series_images.match_images(images, lines)
+        if file is not None and file.points:
+            file.check_source(first)
+            self._points = file.points
+            used = registering.list_points(lines)
+            if any(list(used.get(index, ())) != list(each) for index, each in file.points.items()):
+                lines = self._register_again(lines, file.points)
+        self._start_with(lines, maker, file)
+
+    def _register_again(
+        self, lines: DislocationNetwork, points: Mapping[Any, Any]
+    ) -> DislocationNetwork:
+        return registering.register_again(lines, self._images, points, self._show_progressbar)
+
+    def _start_with(self, lines: DislocationNetwork, maker: str, file: EditFile | None) -> None:
+        """Begin with the lines of some images, or go on with the corrections of a file."""
+        self._images, first = series_images.match_images(self._images, lines)
+        saved = Corrections(lines)
+        if file is not None:
             saved = file.corrections_for(lines, first)
             series_images.check_same_parts(saved.start, lines, file.path.name)
-        Editor.__init__(self, saved.start, _call_of(images, lines))
-        self._scans = []
+        Editor.__init__(self, saved.start, maker)
         self._open_scans = {}
         self._read_scan(0)
         self._begin(file, saved, lines)
+
+    # Questions -------------------------------------------------------------------------------
+
+    @property
+    def questions(self) -> list[Question]:
+        """What the images leave open and the eye may decide, the most useful first.
+
+        Each has a `text`. One without a `line` asks for the points that `register` takes. The
+        others ask for one line each, and ``overrule(question.at, question.index, verdict)`` answers
+        them with "visible", "invisible" or "unclear". A line may then have a further question.
+        """
+        seen = self._seen
+        if self._last_questions is None or self._last_questions[0] is not seen:
+            self._last_questions = seen, ask_for_verdicts(self.lines, seen)
+        can_register = self._has_images and not self._edits and registering.can_register(self.lines)
+        return (ask_for_points(self.lines) if can_register else []) + self._last_questions[1]
+
+    def register(self, points: Mapping[int | str, ArrayLike]) -> SeriesInspector:
+        """Register images without tilts by corresponding points, and find all lines anew.
+
+        The `points` are those of ``reconstruct_series``. This comes before all corrections.
+        """
+        self._require_images("register")
+        if self._edits:
+            raise ValueError(
+                f"Registering finds all lines anew, so that your {len(self._edits)} corrections "
+                "would be lost. Undo them first, or open the inspector with another file."
+            )
+        lines = self._register_again(self.lines, points)
+        copies, file, has_panel = self._copies, self._file, self._panel is not None
+        earlier = registering.list_points(self.lines)
+        of_lines = registering.list_points(lines)
+        self._points = self._points | {n: p for n, p in of_lines.items() if p != earlier.get(n)}
+        for name in ("_follower", "_traced"):
+            vars(self).pop(name, None)
+        self._start_with(lines, self._maker, None)
+        self._copies, self._file = copies, file
+        if file is not None:
+            file.points = self._points
+            self._keep([], lines)
+        self._outcome = "Registered the images, and found all lines anew."
+        if has_panel:
+            self._widget.children = self._assemble().children
+            assert self._panel is not None
+            self._panel.open_questions()
+            prepare_for_mouse(self._widget)
+            self._update_copies_later()
+        return self
+
+    def _mark_points(self) -> PointMarker:
+        return PointMarker(registering.in_given_order(self.lines, self._images), None, NEXT_STEP)
+
+    # Sorting ---------------------------------------------------------------------------------
+
+    def set_name(self, at: ArrayLike, name: str | None = None) -> SeriesInspector:
+        """Name the line at a position, for tables and figures; by default by the next letter.
+
+        Questions on named lines come first, and ``plot_evidence()`` shows these lines. An empty
+        name takes the name away.
+        """
+        position = checked_position(at)
+        line, _ = point_at(self._seen, position)
+        lines = self.lines.replaced()
+        if name is None:
+            name = names_of(lines)[line] or find_free_name(lines)
+        set_name(lines, line, name)
+        self.selected = line
+        return self._changed("set_name", lines, position, name=name)
+
+    def keep_only(self, *positions: ArrayLike) -> SeriesInspector:
+        """Delete all lines but those at some positions. The density then counts only these."""
+        checked = _checked_positions(positions)
+        if not checked:
+            raise ValueError("keep_only() takes a position on each line that stays, and got none.")
+        kept = [point_at(self._seen, position)[0] for position in checked]
+        is_other = ~np.isin(range(self.lines.n_lines), kept)
+        self.selected = None
+        lines = restoring.take_out(self.lines, is_other, "not chosen")
+        return self._changed("keep_only", lines, *checked)
+
+    def reject(self, at: ArrayLike) -> SeriesInspector:
+        """Mark the line at a position as false; all that look like it go too, from all images.
+
+        Lines that you have named, judged or given a vector stay. The others are set aside, so that
+        `accept` can bring them back.
+        """
+        self._require_images("reject")
+        position = checked_position(at)
+        line, _ = point_at(self._seen, position)
+        paths = self.lines.split_by_line(self.lines.points_in_scan)
+        is_false = self._spread_mark(paths[line], FALSE, paths) & ~_find_worked_lines(self.lines)
+        is_false[line] = True
+        self.selected = None
+        return self._changed("reject", restoring.set_aside(self.lines, is_false), position)
+
+    def accept(self, at: ArrayLike) -> SeriesInspector:
+        """Mark the line at a position as true, also one that is set aside; similar ones follow.
+
+        With tilts, ``refine()`` then finds the Burgers vectors of the lines that have come back.
+        """
+        self._require_images("accept")
+        position = checked_position(at)
+        finding, path = self._find_marked(self.lines, position, self._scan_index)
+        findings = list_set_aside(self.lines)
+        is_true = self._spread_mark(path, TRUE, [each.points for each in findings])
+        others = [each for each in compress(findings, is_true) if each is not finding]
+        if returning := ([] if finding is None else [finding]) + others:
+            return self._bring_back("accept", returning, position)
+        return self._changed("accept", self.lines.replaced(), position)
+
+    def _find_marked(
+        self, lines: DislocationNetwork, position: np.ndarray, index: int, is_counted: bool = False
+    ) -> tuple[Finding | None, np.ndarray]:
+        """Return the finding at a position of an image, if it is one, and its path or a line's."""
+        other = self._read_scan(index).other
+        assert other is not None
+        seen = other.seen(lines)
+        options: list[tuple[Finding | None, np.ndarray, np.ndarray]] = [
+            (None, path, trace.points)
+            for path, trace in zip(
+                lines.split_by_line(lines.points_in_scan), traces_of(seen), strict=True
+            )
+        ]
+        if not is_counted:
+            restorable = restoring.list_restorable(lines, index, other.pose)
+            options += [(finding, finding.points, trace.points) for finding, trace in restorable]
+        distances = [np.hypot(*(shown[:, :2] - position[:2]).T).min() for *_, shown in options]
+        if min(distances, default=np.inf) > RADIUS_PX * seen.view_geometry.scan_step:
+            raise nothing_near(seen, "line", position)
+        return options[int(np.argmin(distances))][:2]
+
+    def _spread_mark(
+        self, marked: np.ndarray, mark: int, paths: Sequence[np.ndarray]
+    ) -> np.ndarray:
+        """Return which of some paths a further mark on a path changes to its own kind."""
+        marks = {}
+        for edit, _, before, _ in self._made:
+            if edit.tool in MARKS:
+                position, is_counted = np.array(edit.positions[0]), edit.tool == "reject"
+                _, path = self._find_marked(before, position, edit.scan, is_counted)
+                marks[int(self._traced.recognise([path])[0])] = MARKS[edit.tool]
+        was_doubted = self._traced.find_doubted(marks)
+        marks[int(self._traced.recognise([marked])[0])] = mark
+        is_doubted = self._traced.find_doubted(marks)
+        is_changed = (is_doubted != was_doubted) & (is_doubted == (mark == FALSE))
+        return np.isin(self._traced.recognise(paths), np.flatnonzero(is_changed))
+
+    @cached_property
+    def _traced(self) -> TracedLines:
+        return TracedLines.of(self._start)
+
+    def keep(self, *vertices: ArrayLike) -> SeriesInspector:
+        """Count only the lines and the foil in a polygon, or in several kept one after another."""
+        return self._outline("keep", vertices)
+
+    def exclude(self, *vertices: ArrayLike) -> SeriesInspector:
+        """Count neither the lines nor the foil in a polygon."""
+        return self._outline("exclude", vertices)
+
+    def _outline(self, tool: str, vertices: Sequence[ArrayLike]) -> SeriesInspector:
+        self._require_images(tool)
+        checked = [position[:2] for position in _checked_positions(vertices)]
+        pixels = check_polygon(self._to_pixels(np.reshape(checked, (-1, 2))))
+        whole, use = self.lines, Use.KEEP if tool == "keep" else Use.EXCLUDE
+        for step in takewhile(lambda step: step.edit.tool == tool == "keep", self._made[::-1]):
+            whole, use = step.before, Use.KEEP_ALSO
+        outlines = [*list_outlines(self.lines), Outline(use, self._scan_index, pixels)]
+        lines = narrow_area(whole, outlines)
+        if whole is not self.lines:
+            lines.note(edits=stereo_entry(self.lines, "edits", default=[]))
+        self.selected = None
+        return self._changed(tool, lines, *checked)
+
+    def confirm_fault(self, at: ArrayLike) -> SeriesInspector:
+        """Confirm the candidate for a stacking fault around a position, so that it is reported."""
+        self._require_images("confirm_fault")
+        position = checked_position(at)
+        lines = restoring.confirm_fault(self.lines, self._scan_index, self._to_pixels(position[:2]))
+        return self._changed("confirm_fault", lines, position)
+
+    def _to_pixels(self, positions: np.ndarray) -> np.ndarray:
+        """Return x and y of positions in the shown image, in the px that the series stores."""
+        return positions / self._seen.view_geometry.scan_step - self._evidence.corner
+
+    @property
+    def _has_images(self) -> bool:
+        return not self._scans
+
+    def _require_images(self, method: str) -> None:
+        if not self._has_images:
+            raise ValueError(
+                f"{method}() works on a series of images, and these are 4D scans. Use delete() or "
+                "keep_only() for their lines."
+            )
+
+    # Scans and depths ------------------------------------------------------------------------
 
     def show_scan(self, index: int) -> SeriesInspector:
         """Show the scan or image with an index, from 0; further positions are then in it."""
@@ -182,7 +429,7 @@ class SeriesInspector(Inspector):
             self._changed(edit.tool, _with_images_of_matches(fitted))
 
     def _script(self) -> list[str]:
-        calls, shown = [], 0
+        calls, shown = [f"editor.register({self._points})"] if self._points else [], 0
         for edit in self._edits:
             if edit.positions and edit.scan != shown:
                 shown = edit.scan
@@ -222,6 +469,19 @@ class SeriesInspector(Inspector):
             fitted = refit_network(self.lines, cores)
         _warn_of_worse_match(fitted)
         return fitted
+
+
+def _checked_positions(positions: Sequence[Any]) -> list[np.ndarray]:
+    """Return positions that were given one by one, or as one list."""
+    is_one_list = len(positions) == 1 and np.ndim(positions[0]) == 2
+    return [checked_position(each) for each in (positions[0] if is_one_list else positions)]
+
+
+def _find_worked_lines(lines: DislocationNetwork) -> np.ndarray:
+    """Return which lines (n_lines,) the user has named, judged or given a vector."""
+    is_by_hand = choices_of(series_of(lines)) == Choice.HAND
+    has_vector = np.bincount(lines.line_index, is_by_hand, lines.n_lines) > 0
+    return has_vector | overruled(lines).any(axis=1) | (np.array(names_of(lines), str) != "")
 
 
 def _with_images_of_matches(lines: DislocationNetwork) -> DislocationNetwork:

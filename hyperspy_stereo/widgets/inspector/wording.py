@@ -6,10 +6,16 @@ from html import escape
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
+from hyperspy_stereo.crystallography.evidence_table.rows import (
+    MAX_LISTED_VECTORS,
+    NONE_FITS,
+    Row,
+    collect_rows,
+)
 from hyperspy_stereo.engines.light_field.by_hand.change import find_new_lines
-from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.findings import Role
+from hyperspy_stereo.lines.record.labels import labels_of, titles_of
+from hyperspy_stereo.lines.series.depthless import has_depths
+from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
@@ -20,16 +26,26 @@ from hyperspy_stereo.lines.series.verdicts import (
     overruled,
     remaining_vectors,
 )
-from hyperspy_stereo.records.summaries import describe_explained, format_explained
+from hyperspy_stereo.records.summaries import (
+    describe_explained,
+    format_explained,
+    format_with_error,
+)
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.edit_file import Edit
 
-MAX_LISTED_VECTORS = 3
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
 WHY_NO_VECTOR = {
     NONE_FITS: "no candidate for b fits",
     Role.PARTIAL.label: "it bounds a possible stacking fault, so it may be a partial",
     Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is different",
+}
+SORTING_VERBS = {
+    "reject": "Rejected",
+    "accept": "Accepted",
+    "keep": "Kept the area",
+    "exclude": "Excluded the area",
+    "keep_only": "Kept the chosen lines",
 }
 PAST_TENSE = {
     "cut": "Cut",
@@ -48,6 +64,10 @@ def describe_edit(
     """Return a sentence about an edit, which has left the line of an index `selected`."""
     if edit.tool == "refine":
         return f"Refined{_describe_match(after)}."
+    if edit.tool in SORTING_VERBS:
+        return _describe_sorting(edit, before, after)
+    if edit.tool == "confirm_fault":
+        return "Confirmed the stacking fault, which the summary and the report now name."
     labels = labels_of(after)
     if edit.tool in PAST_TENSE:
         changed = [labels[line] for line in find_new_lines(before, after)]
@@ -57,13 +77,36 @@ def describe_edit(
         names = " and ".join(f"line {label}" for label in changed)
         return f"{PAST_TENSE[edit.tool]} {names or 'nothing'}."
     assert selected is not None
-    line = f"line {labels[selected]}"
+    if edit.tool == "set_name":
+        return f"Line {labels[selected]} is called {edit.name or 'by its number'}."
+    line = f"line {titles_of(after)[selected]}"
     if edit.tool == "set_vector":
         return f"Gave {line} the vector {edit.vector}."
     recording = name_recording(after, edit.judged_scan)
     if edit.verdict:
-        return f"Marked {line} as {edit.verdict} in {recording}."
+        (row,) = collect_rows(after, [selected], [[edit.judged_scan]])
+        return f"Marked {line} as {edit.verdict} in {recording}. Now {_state_vector(row)}."
     return f"Restored the measured visibility of {line} in {recording}."
+
+
+def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
+    """Return how many lines a mark or a polygon has taken or brought, and the new density."""
+    n_changed = abs(after.n_lines - before.n_lines)
+    change = after.total_length / (before.total_length or np.inf) - 1
+    text = f"{SORTING_VERBS[edit.tool]}: {n_changed} line{'' if n_changed == 1 else 's'} "
+    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+.0%} in length."
+    if np.isfinite(density := after.density):
+        text += f" Density: {format_with_error(density, after.density_error, after.density_units)}."
+    return text
+
+
+def _state_vector(row: Row) -> str:
+    """Return the vector, the set or the class of a line with its probability, as plain text."""
+    if not row.conclusion:
+        return "b is undecided" if row.burgers != NONE_FITS else WHY_NO_VECTOR[NONE_FITS]
+    probability = "" if np.isnan(row.probability) else f" ({row.probability:.0%})"
+    is_listed = row.has_vector or len(row.remaining) <= MAX_LISTED_VECTORS
+    return f"b {'=' if is_listed else 'is among'} {' or '.join(row.conclusion)}{probability}"
 
 
 def _describe_match(lines: DislocationNetwork) -> str:
@@ -84,13 +127,14 @@ def describe_vector(network: DislocationNetwork, row: Row) -> str:
     choice = Choice(choices_of(series)[point])
     if choice in CHOSEN_BY:
         return f"b = {row.burgers}, {CHOSEN_BY[choice]}"
-    if row.has_vector:
-        return f"b = {row.burgers}" + (f" ({row.probability:.0%})" if row.probability else "")
-    if row.burgers in WHY_NO_VECTOR:
-        return WHY_NO_VECTOR[row.burgers]
-    if series.probability[point].any() or any(entry.marks for entry in row.entries):
-        of_class = f", of the class {escape(row.answer.vector_class)}"
-        return "b is undecided" + (of_class if row.answer.vector_class else "")
+    if row.conclusion:
+        return escape(_state_vector(row))
+    for reason in (row.burgers, Role(line_roles(network)[row.line]).label):
+        if reason in WHY_NO_VECTOR:
+            return WHY_NO_VECTOR[reason]
+    is_weighed = series.probability[point].any() or any(entry.marks for entry in row.entries)
+    if is_weighed or not has_depths(network):
+        return "b is undecided"
     if SeriesMetadata(network).courses:  # also a line that only its parallax has given
         return "no vector was fitted to it"
     return "not fitted since it was changed"

@@ -62,17 +62,24 @@ def mark_points(
     >>> network = reconstruct_series(images, "Fe", g=g, points="points.json")  # doctest: +SKIP
     """
     file = point_files.locate_points_file(images) if path is None else Path(path)
-    return PointMarker(open_images(images), file and file.absolute())
+    marker = PointMarker(open_images(images), file and file.absolute())
+    if running_cell() is not None:
+        marker.show()
+    return marker
 
 
 class PointMarker(LastingPanel):
     """What `mark_points` returns."""
 
-    def __init__(self, signals: Sequence[Signal2D], file: Path | None) -> None:
+    def __init__(
+        self, signals: Sequence[Signal2D], file: Path | None, next_step: str | None = None
+    ) -> None:
         if len(signals) < 2:
             raise ValueError(f"Points correspond between two or more images; got {len(signals)}.")
         self._names = name_images(signals)
         self._file = file
+        saved = "" if file is None else f", or with their file {escape(file.name)}"
+        self._next_step = next_step or f"Reconstruct with <code>points=marker.points</code>{saved}."
         self._fingerprints, self._shapes, self._shown = [], [], []
         for signal, name in zip(signals, self._names, strict=True):
             check_kind(signal, name)
@@ -95,8 +102,6 @@ class PointMarker(LastingPanel):
         self._undo_button.on_click(self._undo)
         self._status = ipywidgets.HTML()
         self._refresh()
-        if running_cell() is not None:
-            self.show()
 
     @property
     def points(self) -> dict[int, tuple[list, list]]:
@@ -106,6 +111,10 @@ class PointMarker(LastingPanel):
             for index, marks in self._marks.items()
             if len(marks.in_first) >= MIN_MARKS
         }
+
+    def _choose_image(self, index: int) -> None:
+        """Show the image of an index, from 1, beside the first one."""
+        self._chosen.value = max(index, 1)
 
     def __repr__(self) -> str:
         return f"<PointMarker with points in {len(self.points)} of {len(self._names)} images>"
@@ -204,10 +213,9 @@ class PointMarker(LastingPanel):
             point_files.check_marks(self._present, self._shapes[0], self._shapes[index])
         except ValueError as problem:
             return in_red(problem)
-        saved = "" if self._file is None else f", or with their file {escape(self._file.name)}"
         return (
             f"{n_points} points register {escape(self._names[index])}; the dashed frame is the "
-            f"first image. Reconstruct with <code>points=marker.points</code>{saved}."
+            f"first image. {self._next_step}"
         )
 
 

@@ -73,7 +73,7 @@ def changed_network(network: AnyLines, change: Change) -> AnyLines:
         confidence=whole.confidence,
         rejected=_tally_after(network, change),
     )
-    set_labels(result, [line.label for line in lines])
+    set_labels(result, [line.label for line in lines], network)
     _note_positions(result, change)
 
     hand_on_point_values(network, result, sources)

@@ -29,7 +29,7 @@ from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_thr
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
-from hyperspy_stereo.lines.series.answers import name_classes
+from hyperspy_stereo.lines.series.answers import match_up_to_sign, name_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Finding, Role, line_roles
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -38,7 +38,7 @@ from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_by_geometry, series_record
-from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE
+from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE, find_hidden_vectors
 from hyperspy_stereo.runtime.threads import in_threads
 
 FITTED_WORKING_PIXEL_NM = 2.3  # suits the lines of bright-field STEM, whose contrast is fitted
@@ -269,10 +269,13 @@ def _add_judgement(network: LineSet, judgement: Judgement) -> None:
         g_dot_b = series.reflections[has_g] @ series.candidates.T
         of_lines = pool_classes(of_lines, classes, judgement.verdicts[:, has_g], g_dot_b)
         network.note(Series=series_record(network) | {"are_lines_threading": True})
+    of_lines[:, find_hidden_vectors(network)] = 0
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
     if is_by_geometry(network) and is_signed.any():
         is_signed &= probability.argmax(axis=1) == series.probability.argmax(axis=1)
+    hidden = series.candidates[find_hidden_vectors(network)]
+    is_signed &= ~match_up_to_sign(np.nan_to_num(network.burgers), hidden).any(axis=1)
     network.burgers = np.where(is_signed[:, None], network.burgers, np.nan)
     network.series = replace(
         series,

@@ -248,16 +248,20 @@ class PosedImages:
         middles -= middles.mean(axis=0)
         return np.linalg.lstsq(middles[:, :2], middles[:, 2], rcond=None)[0]
 
+    def sample_volume(self) -> tuple[np.ndarray, np.ndarray]:
+        """Return points (n, 3) that fill the searched foil, and their relative volumes (n,)."""
+        top, bottom = self._sample_faces()
+        fractions = (np.arange(N_DEPTHS) + 0.5) / N_DEPTHS
+        samples = np.vstack([top + fraction * (bottom - top) for fraction in fractions])
+        return samples, np.tile(np.linalg.norm(bottom - top, axis=1), N_DEPTHS)
+
     def as_recordings(self, image_shape: tuple[int, int]) -> Recordings:
         """Return what the assembly needs; the first image was given with some `image_shape`."""
         poses = self.poses
         shapes = np.array([image.intensity.shape for image in self.images])
         foils = [image.foil for image in self.images]
 
-        top, bottom = self._sample_faces()
-        fractions = (np.arange(N_DEPTHS) + 0.5) / N_DEPTHS
-        samples = np.vstack([top + fraction * (bottom - top) for fraction in fractions])
-        weights = np.tile(np.linalg.norm(bottom - top, axis=1), N_DEPTHS)
+        samples, weights = self.sample_volume()
         shared = np.average(is_in_fields(project_points(poses, samples), shapes), weights=weights)
         searched_area = self.region.sum() * self.images[0].step ** 2
         whole_area = np.prod(image_shape) * self.pixel_size**2

@@ -83,7 +83,7 @@ class Suspicion:
         mask = np.zeros(self.kind.shape, bool)
         mask[y, x] = True
         mask = ndimage.maximum_filter(mask, 2 * PATH_RADIUS_PX + 1)
-        return self._with_mask(mask, kind, PATH_DOUBT if kind == EXPLAINED else PARTICLE_DOUBT)
+        return self._with_mask(mask, kind, PARTICLE_DOUBT if kind == Kind.PARTICLE else PATH_DOUBT)
 
     def _with_mask(self, mask: np.ndarray, kind: int, min_doubt: float) -> Suspicion:
         doubt = np.where(mask, np.maximum(self.doubt, min_doubt), self.doubt)

@@ -15,13 +15,15 @@ def weigh_extinctions(margins: np.ndarray, reflections: np.ndarray, uvw: np.ndar
     """Return probabilities (L, K) from the log odds (L, S) that each image shows each line.
 
     All patterns of extinction are equally likely beforehand, and so are the vectors that share one.
-    A line gets none if fewer than two reflections judge it, or if it fits no vector.
+    A line gets none if fewer than two reflections judge it, if none shows it, or if it fits no
+    vector. A vector that no reflection shows is never the line's.
     """
     shows, by_reflection = _merge_tilts(margins, reflections, uvw)
     n_alike = _find_alike(shows).sum(axis=0)
     probability = MAX_PROBABILITY * softmax(by_reflection @ shows - np.log(n_alike), axis=1)
+    probability *= shows.any(axis=0)  # its part of the probability is that of a false line
     is_contradicted = (by_reflection > 0) @ ~shows | (by_reflection < 0) @ shows
-    is_tested = np.count_nonzero(by_reflection, axis=1) >= 2
+    is_tested = (np.count_nonzero(by_reflection, axis=1) >= 2) & (by_reflection > 0).any(axis=1)
     return probability * (is_tested & ~is_contradicted.all(axis=1))[:, None]
 
 

@@ -34,6 +34,19 @@ class Appearances:
     features: np.ndarray
     directions: np.ndarray
 
+    @classmethod
+    def of(cls, activations: np.ndarray, pieces: Pieces) -> Appearances:
+        """Return the appearances of pieces, from the result of `pool_activations`."""
+        features = np.sqrt(activations.clip(0))
+        weights = pieces.lengths * (pieces.doubts < 0) + 1e-6
+        features -= np.average(features, axis=0, weights=weights)
+        variance = np.average(features**2, axis=0, weights=weights)
+        features /= np.sqrt(variance + MIN_VARIANCE_FRACTION * variance.mean() + 1e-12)
+
+        steps = [np.diff(path, axis=0) @ (1, 1j) for path in pieces.paths]
+        doubled = np.array([np.sum(each**2) for each in steps])
+        return cls(_unit_rows(features), _unit_rows(np.column_stack([doubled.real, doubled.imag])))
+
     def compare(self, others: np.ndarray, sharpness: float) -> np.ndarray:
         """Return from 0 to 1 how much each piece resembles some `others`, (P, len(others))."""
         similarity = self.features @ self.features[others].T
@@ -47,24 +60,23 @@ def describe_pieces(
     """Return the appearances of some pieces in a `view_at_scale` of their image."""
     if not pieces.paths:
         return Appearances(np.zeros((0, 1)), np.zeros((0, 2)))
+    return Appearances.of(pool_activations(view, pieces, scale, device), pieces)
+
+
+def pool_activations(
+    view: np.ndarray, pieces: Pieces, scale: float, device: str | None = None
+) -> np.ndarray:
+    """Return the mean activations (P, n) of the U-Net for artefacts along one piece or more."""
     network = load_network(checked_device(device))
-    means = pool_along_pieces(
-        network.activations, normalised(view), pieces, scale, network.multiple
-    )
-    features = np.sqrt(means.clip(0))
-    weights = pieces.lengths * (pieces.doubts < 0) + 1e-6
-    features -= np.average(features, axis=0, weights=weights)
-    variance = np.average(features**2, axis=0, weights=weights)
-    features /= np.sqrt(variance + MIN_VARIANCE_FRACTION * variance.mean() + 1e-12)
-
-    steps = [np.diff(path, axis=0) @ (1, 1j) for path in pieces.paths]
-    doubled = np.array([np.sum(each**2) for each in steps])
-    return Appearances(
-        _unit_rows(features), _unit_rows(np.column_stack([doubled.real, doubled.imag]))
-    )
+    return pool_along_pieces(network.activations, normalised(view), pieces, scale, network.multiple)
 
 
-def spread_marks(doubts: np.ndarray, marks: np.ndarray, appearances: Appearances) -> np.ndarray:
+def spread_marks(
+    doubts: np.ndarray,
+    marks: np.ndarray,
+    appearances: Appearances,
+    sharpness: float = MARK_SHARPNESS,
+) -> np.ndarray:
     """Return the doubts (P,) after some `marks`, which are 1 for false, -1 for true, and else 0.
 
     The change of the doubts is a Gaussian process whose kernel is the likeness of two pieces.
@@ -72,7 +84,7 @@ def spread_marks(doubts: np.ndarray, marks: np.ndarray, appearances: Appearances
     marked = np.flatnonzero(marks)
     if len(marked) == 0:
         return doubts
-    likeness = appearances.compare(marked, MARK_SHARPNESS)
+    likeness = appearances.compare(marked, sharpness)
     wanted = marks[marked] * (MARK_DOUBT - marks[marked] * doubts[marked]).clip(0)
     amounts = np.linalg.solve(likeness[marked] + MARK_NOISE * np.eye(len(marked)), wanted)
     return np.where(marks == 0, doubts + likeness @ amounts, MARK_DOUBT * marks)

@@ -1,0 +1,1 @@
+"""The questions that the inspector of a series asks the eye."""
