@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import struct
 import zipfile
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -31,7 +32,7 @@ from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncat
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.records.provenance import name_sources, source_files
 from hyperspy_stereo.records.warning_classes import WarningLog
-from hyperspy_stereo.scan.segments.titles import find_quadrants
+from hyperspy_stereo.scan.segments.titles import find_segments, name_detector
 from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
@@ -40,6 +41,7 @@ from hyperspy_stereo.signals.steps.few_views.segment_layout import TITLES
 
 SCAN_TYPE = "Diffraction4D-Stereo"
 # Formats whose readers cannot leave the data on disk.
+MIN_SEGMENTS = 4  # images of one shape, from which a file may be that of a segmented detector
 PICTURES = {".png", ".jpg", ".jpeg", ".bmp", ".gif"}
 MRC_ENDINGS = {"st", "mrcs", "preali"}  # of tomography programs, unknown to HyperSpy
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
@@ -390,7 +392,7 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         then = f", and for a scan then set_signal_type({SCAN_TYPE!r})" if has_scan else ""
         raise SeveralDataSetsError(
             f"{path.name} contains {len(signal)} data sets: load it by hs.load(...)[i] with the "
-            f"one you need{then}. They are: {listed}.",
+            f"one you need{then}. They are: {listed}.{_advise_on_segments(signal)}",
             signal,
         )
     if signal.axes_manager.signal_dimension > 2:  # a plain array, as of .npy
@@ -404,16 +406,29 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
     return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
 
 
+def _advise_on_segments(signals: list[hs.signals.BaseSignal]) -> str:
+    """Return how to go on if some signals may be the images or the films of segments."""
+    numbers = find_segments([str(signal.metadata.General.title) for signal in signals])
+    shapes = Counter(each.data.shape for each in signals if each.data.ndim in (2, 3))
+    if not numbers and max(shapes.values(), default=0) < MIN_SEGMENTS:
+        return ""
+    return (
+        " For a segmented detector, list its segments ring by ring from the centre: "
+        f"StereoPair.from_segments([signals[i] for i in {numbers or '...'}], ...), with "
+        "signals = hs.load(...)."
+    )
+
+
 def _stack_quadrants(signals: list[hs.signals.BaseSignal]) -> hs.signals.BaseSignal | None:
-    """Return the stack of a detector's quadrants, if they are among some signals."""
+    """Return the stack of a detector's segments, if they are among some signals."""
     titles = [str(signal.metadata.General.title) for signal in signals]
-    numbers = find_quadrants(titles)
+    numbers = find_segments(titles)
     quadrants = [signals[number] for number in numbers]
     if not quadrants or any(each.data.ndim != 2 for each in quadrants):
         return None
     restore_pixel_sizes(quadrants[0])
     stack = _restacked(quadrants[0], np.stack([each.data for each in quadrants]), ["segment"])
-    stack.metadata.General.title = titles[numbers[0]][:-1].rstrip(" _-")
+    stack.metadata.General.title = name_detector(titles[numbers[0]])
     stack.metadata.set_item(TITLES, "\n".join(titles[number] for number in numbers))
     return stack
 

@@ -208,7 +208,7 @@ class StereoPair(ViewStack):
             sectors = 4
         has_layout = rings is not None or sectors is not None
         if has_layout:
-            items = segment_layout.sort_images(items, titles)
+            items, azimuths = segment_layout.sort_images(items, titles, azimuths, rings, sectors)
         else:
             segment_layout.warn_of_unsorted_quadrants(titles, azimuths)
         if is_series(items):

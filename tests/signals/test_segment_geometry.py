@@ -212,6 +212,37 @@ def test_titles_sort_the_images_and_name_differences():
         StereoPair.from_segments([*titled(["A-C", "iDPC"]), *quadrants], convergence_angle=40)
 
 
+@pytest.mark.parametrize("title", ["Q{sector}_R{ring}", "r{ring} s{sector}", "px_{sector}_{ring}"])
+def test_titles_with_two_numbers_are_sorted_ring_by_ring(title):
+    places = [(ring, sector) for ring in (1, 2) for sector in (1, 2, 3, 4)]
+    images = titled([title.format(ring=ring, sector=sector) for ring, sector in places])
+    by_name = sorted(images, key=lambda image: image.metadata.General.title)
+    views = StereoPair.from_segments(by_name, rings=2, sectors=4, convergence_angle=40)
+    assert views.data.min(axis=(1, 2)).astype(int).tolist() == list(range(8))
+
+
+def test_sorted_images_keep_their_own_azimuths_or_warn():
+    images = titled(["segment 3", "segment 1", "segment 2", "segment 4"])
+    layout = {"sectors": 4, "convergence_angle": 40, "check_geometry": False}
+    views = StereoPair.from_segments(images, azimuths=[225, 45, 135, 315], **layout)
+    assert azimuth_error(views, QUADRANTS) < 1e-6
+    with pytest.warns(CalibrationWarning, match="sorted by their titles"):
+        StereoPair.from_segments(images, azimuths=QUADRANTS, **layout)
+
+
+def test_load_sorts_named_rings_and_says_how_to_give_films(tmp_path, monkeypatch):
+    signals = titled(["S_Outer2", "S_Inner1", "HAADF", "S_Outer1", "S_Inner2"])
+    monkeypatch.setattr(loading.hs, "load", lambda *_, **__: signals)
+    monkeypatch.setattr(loading, "refuse_truncated", lambda _: None)
+    (tmp_path / "velox.dm4").write_bytes(b"")
+    assert load(tmp_path / "velox.dm4").data.min(axis=(1, 2)).astype(int).tolist() == [1, 4, 3, 0]
+    signals = [
+        hs.signals.Signal2D([s.data] * 2, metadata=s.metadata.as_dictionary()) for s in signals
+    ]
+    with pytest.raises(ValueError, match=r"from_segments.*\[1, 4, 3, 0\]"):
+        load(tmp_path / "velox.dm4")
+
+
 def test_differences_without_titles_are_refused():
     images = particles()
     views = StereoPair.from_segments(images - np.roll(images, 2, axis=0), 3.0, QUADRANTS)

@@ -9,6 +9,12 @@ from collections.abc import Sequence
 _DERIVED = re.compile(r"(\w+[ _-])?([A-D] ?[-−] ?[A-D]|[id]DPC|(DPC|C[Oo]M) ?[xyXY]?)(\.\w+)?")
 _QUADRANT = re.compile(r"(.+?)[ _-]+([A-D])")
 _NUMBER = re.compile(r"(\d+)")
+_RING_NAMES = ("inner", "middle", "outer")
+_NAMED_RING = re.compile(rf"(.*)({'|'.join(_RING_NAMES)})[ _-]?(\d+)", re.IGNORECASE)
+_BEFORE_RING = re.compile(r"(?<![a-z])r[ _-]?$|ring[ _-]?$", re.IGNORECASE)
+_BEFORE_SECTOR = re.compile(
+    r"(?<![a-z])[qs][ _-]?$|(quadrant|sector|segment)[ _-]?$", re.IGNORECASE
+)
 
 
 def is_derived(title: str) -> bool:
@@ -38,20 +44,55 @@ def find_quadrants(titles: Sequence[str]) -> list[int]:
     return numbers if len(detectors) == 1 and letters == "ABCD" else []
 
 
-def sort_by_title(titles: Sequence[str]) -> list[int]:
-    """Return the order of titles that differ in their quadrant or their numbers; else as given.
+def find_segments(titles: Sequence[str]) -> list[int]:
+    """Return the numbers of the titles of a detector's quadrants, or of its named rings in order.
+
+    Examples
+    --------
+    >>> find_segments(["S_Outer1", "S_Inner2", "HAADF", "S_Outer2", "S_Inner1"])
+    [4, 1, 0, 3]
+    """
+    matches = {n: _NAMED_RING.fullmatch(title) for n, title in enumerate(titles)}
+    places = {
+        number: (match[1], _RING_NAMES.index(match[2].lower()), int(match[3]))
+        for number, match in matches.items()
+        if match
+    }
+    is_one_detector = len({detector for detector, _, _ in places.values()}) == 1
+    if is_one_detector and len(set(places.values())) == len(places) > 1:
+        return sorted(places, key=places.__getitem__)
+    return find_quadrants(titles)
+
+
+def name_detector(title: str) -> str:
+    """Return the title of one of `find_segments` without its quadrant, or its ring and number."""
+    match = _NAMED_RING.fullmatch(title)
+    return (match[1] if match else title[:-1]).rstrip(" _-")
+
+
+def sort_by_title(titles: Sequence[str], n_rings: int | None = None) -> list[int]:
+    """Return the order, ring by ring, of titles that name or number segments; else as given.
 
     Examples
     --------
     >>> sort_by_title(["segment_1", "segment_10", "segment_2"]), sort_by_title(["up", "down"])
     ([0, 2, 1], [0, 1])
+    >>> sort_by_title(["Q1_R1", "Q1_R2", "Q2_R1", "Q2_R2"])
+    [0, 2, 1, 3]
     """
-    quadrants = find_quadrants(titles)
-    if len(quadrants) == len(titles):
-        return quadrants
+    segments = find_segments(titles)
+    if len(segments) == len(titles):
+        return segments
     parts = [_NUMBER.split(title) for title in titles]
     numbers = [tuple(map(int, pieces[1::2])) for pieces in parts]
     has_one_pattern = len({tuple(pieces[::2]) for pieces in parts}) == 1
-    if has_one_pattern and len(set(numbers)) == len(titles):
-        return sorted(range(len(titles)), key=numbers.__getitem__)
-    return list(range(len(titles)))
+    if not has_one_pattern or len(set(numbers)) < len(titles):
+        return list(range(len(titles)))
+
+    def rate_as_ring(place: int) -> tuple[bool, bool, bool]:
+        before, n_values = parts[0][2 * place], len({each[place] for each in numbers})
+        is_named = n_values > 1 and bool(_BEFORE_RING.search(before))
+        return is_named, n_values == n_rings, n_values > 1 and not _BEFORE_SECTOR.search(before)
+
+    ring = max(range(len(numbers[0])), key=rate_as_ring)
+    return sorted(range(len(titles)), key=lambda n: (numbers[n][ring], numbers[n]))

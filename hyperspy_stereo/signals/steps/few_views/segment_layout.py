@@ -9,7 +9,12 @@ import numpy as np
 from hyperspy.signals import BaseSignal
 
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
-from hyperspy_stereo.scan.segments.titles import find_quadrants, is_derived, sort_by_title
+from hyperspy_stereo.scan.segments.titles import (
+    find_quadrants,
+    find_segments,
+    is_derived,
+    sort_by_title,
+)
 from hyperspy_stereo.signals.checks import number_array, real_number
 from hyperspy_stereo.signals.steps.segments import (
     drop_dark_segments,
@@ -20,6 +25,7 @@ from hyperspy_stereo.signals.steps.segments import (
 
 #: In the metadata of a stack of segments that `load` has made: the title of each image, in rows.
 TITLES = "Stereo.segment_titles"
+MAX_UNEVEN_STEP_DEG = 10.0
 
 
 class Detector(NamedTuple):
@@ -90,9 +96,37 @@ def warn_of_unsorted_quadrants(titles: Sequence[str], azimuths: Sequence[float])
         )
 
 
-def sort_images(images: list[Any], titles: Sequence[str]) -> list[Any]:
-    """Return images in the order of the letters or numbers in their titles."""
-    return [images[number] for number in sort_by_title(titles)]
+def sort_images(
+    images: list[Any], titles: Sequence[str], azimuths: Any, rings: Any, sectors: Any
+) -> tuple[list[Any], Any]:
+    """Return images in the order of the letters or numbers in their titles, and their azimuths.
+
+    Azimuths that go round the detector in even steps describe it, and stay in their order. Others
+    were given for the images as these are listed, and move with them.
+    """
+    counts = _count_sectors(len(images), rings, sectors)
+    order = sort_by_title(titles, len(counts))
+    if order != sorted(order) and np.size(azimuths) == len(images):
+        given = number_array(azimuths, "azimuths").ravel()
+        is_even, is_even_if_moved = (_go_round(each, counts) for each in (given, given[order]))
+        azimuths = azimuths if is_even else given[order]
+        if is_even == is_even_if_moved or (is_even and not find_segments(titles)):
+            fate = "are taken in that order" if is_even else "stay with their images"
+            warn_user(
+                f"The images are sorted by their titles, as {', '.join(titles[n] for n in order)}, "
+                f"and the azimuths {fate}. To keep the order of your list, give the images' data.",
+                CalibrationWarning,
+            )
+    return [images[number] for number in order], azimuths
+
+
+def _go_round(azimuths: np.ndarray, counts: np.ndarray) -> bool:
+    """Return whether the azimuths of each ring follow each other in even steps, in either sense."""
+    for ring in np.split(azimuths, np.cumsum(counts)[:-1]):
+        steps = np.abs((np.diff(ring) + 180) % 360 - 180)
+        if not np.allclose(steps, 360 / len(ring), atol=MAX_UNEVEN_STEP_DEG):
+            return False
+    return True
 
 
 def lay_out(
