@@ -10,6 +10,7 @@ true F1 at depth differs by over 0.1, the better one is chosen by
 score     the similarity of the two halves, as topology_score() gives it
 F1        the F1 of the same halves, which ignores what is connected
 sigma     the median sigma of the whole result
+estimate  the F1 that the whole result estimates for itself, by which a ranking is ordered
 """
 
 from __future__ import annotations
@@ -62,13 +63,14 @@ def measure(views: StereoPair, truth: dict) -> dict[str, float]:
         "score": score.similarity,
         "F1": score.f1,
         "sigma": np.median(lines.sigma) if lines.n_lines else np.inf,
+        "estimate": np.nan_to_num(score.estimate),
         "time": cost,
     }
 
 
 def count_right_choices(table: pd.DataFrame) -> pd.Series:
     """Return the number of unequal pairs, and the fraction that each figure ranks rightly."""
-    figures = table[["score", "F1"]].assign(sigma=-table.sigma)
+    figures = table[["score", "F1"]].assign(sigma=-table.sigma, estimate=table.estimate)
     choices = []
     for _, of_specimen in table.groupby(level=0):
         for worse, better in combinations(of_specimen.true.sort_values().index, 2):
@@ -110,7 +112,7 @@ def main() -> None:
     print(medians.to_string(float_format="{:.2f}".format))
     n_pairs, *fractions = count_right_choices(table)
     print(
-        "{:.0f} pairs, ranked rightly: score {:.2f}, F1 {:.2f}, sigma {:.2f}".format(
+        "{:.0f} pairs, ranked rightly: score {:.2f}, F1 {:.2f}, sigma {:.2f}, estimate {:.2f}".format(
             n_pairs, *fractions
         )
     )

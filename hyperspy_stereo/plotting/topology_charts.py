@@ -176,8 +176,13 @@ def plot_ranking(table: pd.DataFrame, ax: Axes | None = None) -> Axes:
     """Draw the table of a `ConditionRanking` as bars, with the best in green."""
     ax = chart_axes(ax, max(0.9 * len(table) + 1, 1.3 * COLUMN_INCH), 0.9 * COLUMN_INCH)
     positions = np.arange(len(table))
-    colours = np.where(table["rank"] == 1, OKABE_ITO["green"], "0.75")
-    ax.bar(positions, table.similarity, 0.7, color=colours)
+    is_best = table["rank"] == table["rank"][~table.in_doubt].min()
+    ax.bar(positions, table.similarity, 0.7, color=np.where(is_best, OKABE_ITO["green"], "0.75"))
+    if table.in_doubt.any():
+        heights = table.similarity.where(table.in_doubt)
+        ax.bar(positions, heights, 0.7, fill=False, hatch="///", linewidth=0, label="in doubt")
+    if table.estimate.notna().any():
+        ax.plot(positions + 0.2, table.estimate, "D", color=OKABE_ITO["blue"], label="estimated F1")
     ax.vlines(positions, table.low, table.high, color="black", label="95 % interval")
     ax.hlines(table.chance, positions - 0.35, positions + 0.35, "black", ":", label="chance")
     ax.set_xticks(positions, [literal(label) for label in table.index])

@@ -16,10 +16,11 @@ if TYPE_CHECKING:
     import pandas as pd
 
 MAX_UNRELATED_SIMILARITY, MIN_LEAD_OVER_CHANCE = 0.5, 0.05
-UPPER_BOUND = (
-    "Errors that both halves share go unseen, so this is an upper bound for the accuracy at half "
-    "the dose."
+NO_ACCURACY = (
+    "This score measures reproducibility. Errors that both halves share, such as a wrong "
+    "calibration, do not lower it."
 )
+ESTIMATE = "estimated F1 of the whole"
 WAYS_TO_A_SCORE = (
     "A network alone has no score. Compare it with a truth by topology_score(reference), or see "
     "how well its lines reproduce by topology_score() of their scan, pair or map."
@@ -40,6 +41,30 @@ class Description(NamedTuple):
     caption: str
     rows: list[tuple[str, str]]
     remarks: list[str]
+
+
+class SelfCheck(NamedTuple):
+    """What the lines of a whole recording say of themselves.
+
+    Attributes
+    ----------
+    estimate : float
+        Their estimated F1 at depth; NaN if their method makes no estimate.
+    doubts : tuple of str
+        Their warnings of poor or mirrored depths.
+    is_void : bool
+        Whether one of these says that the depths are wrong, or no better than one depth.
+    """
+
+    estimate: float = np.nan
+    doubts: tuple[str, ...] = ()
+    is_void: bool = False
+
+    def added_to(self, description: Description) -> Description:
+        """Return a description with the estimate below its score, and with the doubts."""
+        caption, (score, *others), remarks = description
+        estimates = [(ESTIMATE, f"{self.estimate:.2f}")] if np.isfinite(self.estimate) else []
+        return Description(caption, [score, *estimates, *others], [*self.doubts, *remarks])
 
 
 def name_kinds(source: Source) -> dict[str, str]:
@@ -114,7 +139,7 @@ def describe_agreement(
     elif agreement.total.all_lines + agreement.total.all_reference == 0:
         remarks = ["Neither half gives any lines."]
     else:
-        remarks = [UPPER_BOUND]
+        remarks = [NO_ACCURACY]
     return Description(source.value, rows, remarks)
 
 

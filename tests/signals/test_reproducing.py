@@ -2,6 +2,8 @@
 
 import gc
 import weakref
+from copy import copy
+from statistics import harmonic_mean
 
 import dask.array as da
 import hyperspy.api as hs
@@ -11,6 +13,8 @@ import pytest
 from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.signals.results.topology import ConditionRanking
+from hyperspy_stereo.topology.verdict import SelfCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
 
@@ -38,7 +42,7 @@ def pairs():
 
 def test_a_scan_its_pair_and_its_map_have_one_score(scan, of_scan):
     pair = scan.virtual_stereo()
-    assert of_scan.similarity > of_scan.chance + 0.4 and "upper bound" in repr(of_scan)
+    assert of_scan.similarity > of_scan.chance + 0.4 and "measures reproducibility" in repr(of_scan)
     for step in (pair, pair.detect_dislocations()):
         assert step.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
 
@@ -86,6 +90,25 @@ def test_a_lazy_map_can_be_scored_once_it_is_computed(scan, of_scan):
     assert maps.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
 
 
+def test_a_ranking_of_scans_follows_their_estimates_and_shows_their_doubts(scan, of_scan):
+    record = scan.reconstruct().metadata.Stereo.Reconstruction
+    assert of_scan.estimate == pytest.approx(
+        harmonic_mean([record.estimated_recall, record.estimated_precision]), abs=0.01
+    )
+    assert "estimated F1" in repr(of_scan)
+
+    flat = copy(of_scan)
+    flat._self_check = SelfCheck(0.3, ("The depths are flat.",), is_void=True)
+    flat.similarity, flat.estimate = 1.0, 0.3
+    ranking = ConditionRanking([flat, of_scan], [10, 20])
+    assert ranking.best == 20 and ranking.to_dataframe().in_doubt.tolist() == [True, False]
+    assert "10: The depths are flat." in ranking._repr_html_()
+    only_flat = ConditionRanking([flat], ["a"])
+    assert "best: none" in repr(only_flat)
+    with pytest.warns(UserWarning, match="none is best"):
+        assert only_flat.best == "a"
+
+
 def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     stack = hs.stack(pairs[::-1], show_progressbar=False)
     ranking = stack.topology_score()
@@ -94,7 +117,7 @@ def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     low, high = ranking.interval.T
     assert (low <= ranking.final).all() and (ranking.final <= high).all() and (low < high).any()
     assert ranking.to_dataframe()["rank"].tolist() == [2, 1] and len(ranking.plot().patches) == 2
-    assert "upper bound" in ranking._repr_html_()
+    assert "measures reproducibility" in ranking._repr_html_()
     np.testing.assert_array_equal(stack.detect_dislocations().topology_score().final, ranking.final)
 
 

@@ -9,13 +9,16 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.records.summaries import html_card
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.filtrations import FAMILIES
 from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import (
-    UPPER_BOUND,
+    ESTIMATE,
+    NO_ACCURACY,
     Description,
+    SelfCheck,
     Source,
     describe_agreement,
     describe_alone,
@@ -29,6 +32,8 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.topology.score import MaskScores
     from hyperspy_stereo.topology.weights import ScoreWeights
+
+ALL_IN_DOUBT = "The depths of all conditions are in doubt, so that none is best."
 
 
 class TopologyScore:
@@ -223,6 +228,9 @@ class NetworkTopology:
     f1 : float
         Harmonic mean of the fractions of both lengths that the other network has at that position.
         For two halves, lines that were detected but got no depth count as well.
+    estimate : float
+        For two halves, the F1 at depth that the lines of the whole recording estimate for
+        themselves; NaN for matched pairs and single images.
     chance : float
         The similarity of the same lines once they are flipped within their foil.
     interval : (float, float)
@@ -244,7 +252,10 @@ class NetworkTopology:
         agreement: Agreement | None = None,
         source: Source = Source.REFERENCE,
         n_lines: int | None = None,
+        self_check: SelfCheck | None = None,
     ) -> None:
+        self._self_check = self_check or SelfCheck()
+        self.estimate = self._self_check.estimate
         self._graphs = {"lines": graph}
         self.n_pieces, self.n_loops = graph.betti_numbers
         self.units = units
@@ -305,7 +316,8 @@ class NetworkTopology:
         if self._agreement is None:
             return describe_alone(self._graphs["lines"], self._n_lines)
         scores = self.similarity, self.interval, self.chance
-        return describe_agreement(self._agreement, self._source, *scores, self.units)
+        description = describe_agreement(self._agreement, self._source, *scores, self.units)
+        return self._self_check.added_to(description)
 
     def __repr__(self) -> str:
         caption, rows, remarks = self._describe()
@@ -349,16 +361,41 @@ class ConditionRanking:
 
     @property
     def ranking(self) -> np.ndarray:
-        """(V,) numbers of the conditions, the best one first; equal ones keep their order."""
-        return np.argsort(self.final, kind="stable")
+        """(V,) numbers of the conditions, the best one first; equal ones keep their order.
+
+        Scans and segments are ranked by their `estimate`, which also sees errors that both halves
+        share. All else is ranked by `similarity`, and comes last if its depths are in doubt.
+        """
+        if np.isfinite(self.estimate).any():
+            return np.lexsort([self.final, -np.nan_to_num(self.estimate)])
+        return np.lexsort([self.final, self._is_void])
+
+    @property
+    def estimate(self) -> np.ndarray:
+        """(V,) F1 at depth that each result estimates for itself; NaN if it makes no estimate."""
+        return np.array([score.estimate for score in self._scores])
+
+    @property
+    def _is_void(self) -> np.ndarray:
+        return np.array([score._self_check.is_void for score in self._scores], bool)
 
     @property
     def best(self) -> str:
-        """Label of the best condition."""
-        return self.labels[int(self.ranking[0])]
+        """Label of the best condition whose depths are not in doubt; it warns if all are."""
+        best = self._find_best()
+        if best is None:
+            warn_user(f"{ALL_IN_DOUBT} This is the first of the ranking.", ImageQualityWarning)
+        return self.labels[int(self.ranking[0]) if best is None else best]
+
+    def _find_best(self) -> int | None:
+        return next((int(number) for number in self.ranking if not self._is_void[number]), None)
 
     def to_dataframe(self) -> pd.DataFrame:
-        """Return `similarity` with its interval (`low`, `high`), `rank`, `chance` and `f1`."""
+        """Return a row for each condition.
+
+        The columns are `similarity` with its interval (`low`, `high`), `rank`, `chance`, `f1`,
+        `estimate`, and `in_doubt` for depths that may be wrong or hardly better than one depth.
+        """
         import pandas as pd
 
         low, high = np.transpose([score.interval for score in self._scores])
@@ -369,6 +406,8 @@ class ConditionRanking:
             "rank": 1 + np.argsort(self.ranking),
             "chance": [score.chance for score in self._scores],
             "f1": [score.f1 for score in self._scores],
+            "estimate": self.estimate,
+            "in_doubt": self._is_void,
         }
         return pd.DataFrame(columns, index=pd.Index(self.labels, name="condition"))
 
@@ -385,13 +424,35 @@ class ConditionRanking:
         return self._scores[condition]
 
     def __repr__(self) -> str:
-        pairs = zip(self.labels, self.similarity, strict=True)
-        values = ", ".join(f"{label}: {similarity:.2f}" for label, similarity in pairs)
-        return f"<ConditionRanking, {values}; best: {self.best}\n  {UPPER_BOUND}>"
+        values = ", ".join(
+            f"{label}: {self[number].similarity:.2f}{self._qualify(number)}"
+            for number, label in enumerate(self.labels)
+        )
+        best = self._find_best()
+        verdict = f"{values}; best: {'none' if best is None else self.labels[best]}"
+        return "<ConditionRanking, " + "\n  ".join([verdict, *self._list_remarks()]) + ">"
 
     def _repr_html_(self) -> str:
         rows = [
-            (self.labels[k], dict(self[k]._describe().rows)["similarity"]) for k in self.ranking
+            (str(self.labels[k]), dict(self[k]._describe().rows)["similarity"] + self._qualify(k))
+            for k in self.ranking
         ]
-        caption = "ConditionRanking: similarity of two halves, best first"
-        return html_card(caption, rows, None, [UPPER_BOUND])
+        order = "estimate" if np.isfinite(self.estimate).any() else "similarity"
+        caption = f"ConditionRanking: similarity of two halves, best first by their {order}"
+        return html_card(caption, rows, None, self._list_remarks())
+
+    def _qualify(self, number: int) -> str:
+        """Return the estimate of a condition, and whether it is in doubt, in brackets."""
+        estimate, _, is_void = self[number]._self_check
+        parts = [f"{ESTIMATE} {estimate:.2f}"] if np.isfinite(estimate) else []
+        parts += ["in doubt"] if is_void else []
+        return f" ({', '.join(parts)})" if parts else ""
+
+    def _list_remarks(self) -> list[str]:
+        """Return each doubt once, after the conditions that have it."""
+        by_doubt: dict[str, list[str]] = {}
+        for label, score in zip(self.labels, self._scores, strict=True):
+            for doubt in score._self_check.doubts:
+                by_doubt.setdefault(doubt, []).append(str(label))
+        doubts = [f"{', '.join(labels)}: {doubt}" for doubt, labels in by_doubt.items()]
+        return [*([ALL_IN_DOUBT] if self._is_void.all() else []), *doubts, NO_ACCURACY]

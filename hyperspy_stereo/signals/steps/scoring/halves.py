@@ -103,9 +103,13 @@ class Recording:
             views = segment_geometry.check_for_lines(views)
         return cls(views, lambda half: replace(detection, views=half).run(False))
 
+    def read(self) -> Recording:
+        """Return the recording with its views in memory."""
+        return replace(self, views=in_memory(self.views, False)) if self.views._lazy else self
+
     def split(self) -> list[ViewStack]:
         """Return two stacks of views in memory, whose noise is independent."""
-        views = in_memory(self.views, False) if self.views._lazy else self.views
+        views = self.read().views
         images = np.asarray(views._views_array())
         for image in images:
             checks.image_array(image, "a view")

@@ -11,7 +11,8 @@ import numpy as np
 
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.warning_classes import defer_warnings, warnings_of
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
@@ -27,7 +28,7 @@ from hyperspy_stereo.signals.view_stack import INCIDENCE, ViewStack
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.samples import Tolerance
-from hyperspy_stereo.topology.verdict import Source
+from hyperspy_stereo.topology.verdict import SelfCheck, Source
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.time_series import MapSeries
 
 STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
+OF_WHOLE = "Reconstructing the whole"
+VOIDING_DOUBTS = Doubt.NEARLY_FLAT, Doubt.ROTATION_CONTRADICTED
 REASONS_FOR_NO_DEPTH = "unmatched", "low confidence"
 Limits = tuple[float, float] | None
 Score = NetworkTopology | ConditionRanking
@@ -49,6 +52,7 @@ class Halves(NamedTuple):
     units: str
     source: Source
     placed_fraction: float = 1.0  # of the detected length, which has got a depth
+    self_check: SelfCheck | None = None
 
     def score(self, tolerance: Tolerance | None) -> NetworkTopology:
         """Compare the halves, by default within their own tolerance."""
@@ -59,7 +63,12 @@ class Halves(NamedTuple):
         agreement = Agreement.of_graphs(self.first, self.second, tolerance)
         agreement = replace(agreement, placed_fraction=self.placed_fraction)
         return NetworkTopology(
-            self.first, self.second, self.units, agreement=agreement, source=self.source
+            self.first,
+            self.second,
+            self.units,
+            agreement=agreement,
+            source=self.source,
+            self_check=self.self_check,
         )
 
 
@@ -151,15 +160,33 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
     views = recording.views
     has_depths = views.n_views > 1 and views.metadata.has_item(INCIDENCE)
     results = []
-    with stages(STAGES, "Reconstructed both halves", checks.wanted(show)) as job:
+    names = [*STAGES, OF_WHOLE] if has_depths else STAGES
+    with stages(names, "Reconstructed both halves", checks.wanted(show)) as job:
+        recording = recording.read()
         for stage, half in zip(STAGES[1:], recording.split(), strict=True):
             job.begin(stage)
             with defer_warnings():  # of a dose that the user has never chosen
                 maps = recording.detect(half)
                 results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
-    if has_depths:
-        return [_pair_networks(*results)]
+        if has_depths:
+            job.begin(OF_WHOLE)
+            return [_pair_networks(*results)._replace(self_check=_check_whole(recording))]
     return [_pair_images(results, view) for view in range(views.n_views)]
+
+
+def _check_whole(recording: Recording) -> SelfCheck:
+    """Return the estimate and the doubts of the lines that all electrons give."""
+    with defer_warnings() as log:
+        lines = recording.detect(recording.views).reconstruct(show_progressbar=False)
+    messages = [*warnings_of(recording.views), *log.messages]
+    doubts = {doubt: message for message in messages if (doubt := doubt_of(message))}
+    record = lines.provenance["Stereo"]["Reconstruction"]
+    recall, precision = (
+        record.get(f"estimated_{name}", np.nan) for name in ("recall", "precision")
+    )
+    is_void = any(doubt in doubts for doubt in VOIDING_DOUBTS)
+    estimate = 2 * recall * precision / (recall + precision)
+    return SelfCheck(float(estimate), tuple(map(str, doubts.values())), is_void)
 
 
 def _pair_networks(first: DislocationNetwork, second: DislocationNetwork) -> Halves:
