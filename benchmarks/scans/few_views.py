@@ -7,7 +7,8 @@
 Segments are summed here, at a random angle to the band, and given to `StereoPair.from_segments`
 with a band that is some degrees off. "4x4" are four rings of four sectors. A "faulty" detector has
 a hole, is larger than the disc and off its centre, and has unequal gains and offsets. "matched"
-views are read one by one, by `detect_dislocations("unet")`.
+views are read one by one, by `detect_dislocations("unet")`, and "pair-scm" gives those to the
+published stereo network.
 
 depth, right and 2sig are those of the study light-field
 flat    the score `depth` of the same lines, if all are put at one depth
@@ -47,7 +48,7 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.few_views import segment_cores
 
 SEGMENT_WAYS = "2x8", "4x4", "4x4-faulty", "2x4", "1x4", "pair"
-WAYS = "scan", "chain", *SEGMENT_WAYS, "pair-matched"
+WAYS = "scan", "chain", *SEGMENT_WAYS, "pair-matched", "pair-scm"
 N_SCANS = {"development": 28, "frozen": 30}
 BAND_ERROR_DEG = 3.0  # standard deviation
 # Of a faulty detector: its radii and its distance from the centre of the disc, in disc radii; and
@@ -116,8 +117,9 @@ def reconstruct(scan: Diffraction4DStereo, truth: dict, way: str) -> Dislocation
         if way == "scan":
             lines = scan.reconstruct()
         else:
-            method = "unet" if "matched" in way else "auto"
-            lines = make_views(scan, truth, way).detect_dislocations(method).reconstruct()
+            method = "unet" if way.endswith(("matched", "scm")) else "auto"
+            maps = make_views(scan, truth, way).detect_dislocations(method)
+            lines = maps.reconstruct(matcher="scm" if way.endswith("scm") else "auto")
     except ValueError:
         return None
     return lines if lines.n_lines else None
@@ -161,7 +163,7 @@ def print_scores(name: str, paths: list[Path], ways: Sequence[str], each: bool) 
     by_way = table.groupby(level=0, sort=False)
     means = by_way.mean().assign(worst=by_way["depth"].min(), best=by_way["depth"].max())
     print(f"{name}, means of {len(paths)}\n{means.to_string(float_format='{:.2f}'.format)}")
-    is_matched = table.index.get_level_values(0).str.contains("matched")
+    is_matched = table.index.get_level_values(0).str.contains("matched|scm")
     for label, results in (("By default", table[~is_matched]), ("Matched", table[is_matched])):
         flat = results["warns"][results["depth"] - results["flat"] < MIN_GAIN].dropna()
         good = results["warns"][results["depth"] > GOOD_DEPTH]

@@ -60,6 +60,11 @@ def refine_disparity(disparity: ArrayLike, other_mask: ArrayLike, reach: float =
     [6.0, 5.0]
     """
     warn_superseded("refine_disparity()", "match_views()")
+    return snap_to_lines(disparity, other_mask, reach)
+
+
+def snap_to_lines(disparity: ArrayLike, other_mask: ArrayLike, reach: float = REACH) -> NDArray:
+    """Return what `refine_disparity` does."""
     disparity, other = np.array(disparity, np.float32), np.asarray(other_mask, bool)
     if disparity.ndim != 2 or disparity.shape != other.shape:
         raise ValueError(
@@ -137,7 +142,7 @@ def scm_disparity(
     >>> bool((np.isfinite(disparity) == masks[0]).all()), bool(np.nanmin(sigma) >= 0)
     (True, True)
     """
-    warn_superseded("scm_disparity()", "match_views()")
+    warn_superseded("scm_disparity()", 'reconstruct(matcher="scm") or match_views()')
     if np.ndim(images) != 3 or np.shape(images)[0] != 2:
         raise ValueError(
             f"images has the shape {np.shape(images)}; the network needs the images and masks of "
@@ -145,8 +150,8 @@ def scm_disparity(
         )
     views, lines, _, _ = check_inputs(images, masks, None, None)
     assert views is not None  # as images were given
-    disparity, sigma = raw_disparity(views, lines[0], weights)
-    return refine_disparity(disparity, lines[1]), sigma
+    disparity, sigma = predict_disparity(views, lines[0], weights)
+    return snap_to_lines(disparity, lines[1]), sigma
 
 
 def raw_disparity(
@@ -171,6 +176,13 @@ def raw_disparity(
     (32, 32)
     """
     warn_superseded("raw_disparity()", "match_views()")
+    return predict_disparity(images, mask, weights)
+
+
+def predict_disparity(
+    images: ArrayLike, mask: ArrayLike, weights: str | Path | SCMNet | None = None
+) -> tuple[NDArray, NDArray]:
+    """Return what `raw_disparity` does."""
     import torch
 
     from hyperspy_stereo.legacy.scm_net import SCMNet, moments

@@ -205,12 +205,14 @@ class DislocationMap(ViewStack):
         foil_thickness: float | None = None,
         refine: str | None = "auto",
         show_progressbar: bool | None = None,
+        *,
+        matcher: str = "auto",
     ) -> DislocationNetwork:
         """Match the lines of all views and turn them into 3D.
 
         Where ``detect_dislocations()`` has read all views at once, the lines have their depths
         already, and are traced as by ``reconstruct()`` of a scan. They are matched only if the map
-        was edited, or `disparity_range` or `refine` is given.
+        was edited, or `disparity_range`, `refine` or `matcher` is given.
 
         The lines of a pair that was tilted by 13° or more are traced in space between the surfaces
         of their foil, as by ``reconstruct_series``. All arguments apply to them too.
@@ -234,6 +236,11 @@ class DislocationMap(ViewStack):
             traced. Maps without images are never refined.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
+        matcher : {"auto", "scm"}, default "auto"
+            "scm" takes the disparities of a pair from the stereo network of O. Altingövde et al.,
+            Ultramicroscopy 234 (2022) 113460, for comparison. It is reduced in size and retrained,
+            finds up to 32 px, and its sigma and confidence are not calibrated. Its depths are
+            fitted only with ``refine="joint"``.
 
         Returns
         -------
@@ -267,19 +274,22 @@ class DislocationMap(ViewStack):
         check_size(self.data.shape, "reconstruct")
         self._check_images(2)
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
-        disparity_range = checked_settings(disparity_range, refine)
+        disparity_range = checked_settings(disparity_range, refine, matcher)
         log = WarningLog()
         ancestry.warn_of_new_calibration(self)
         with _checks.clock("Tracing the lines", show_progressbar):
             maps = compute_map(self, show_progressbar) if is_deferred(self) else self
             cores = None
             if maps.metadata.has_item(VOLUME):
-                asks_for_matching = disparity_range is not None or refine != "auto"
+                asks_for_matching = disparity_range is not None or (refine, matcher) != (
+                    "auto",
+                    "auto",
+                )
                 cores = None if asks_for_matching else shown_cores(maps)
                 maps = without_volume(maps) if cores is None else maps
             if cores is None:
                 network, settings = maps._specialised()._trace_lines(
-                    confidence, min_length, disparity_range, refine, show_progressbar
+                    confidence, min_length, disparity_range, refine, matcher, show_progressbar
                 )
             else:
                 network, settings = trace_volume(maps, cores, confidence, min_length)
@@ -294,11 +304,13 @@ class DislocationMap(ViewStack):
         min_length: float | None,
         disparity_range: tuple[float, float] | None,
         refine: str | None,
+        matcher: str,
         show_progressbar: bool | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
-        """Return the lines, and those of the last three settings that decided about them."""
-        from hyperspy_stereo.engines.matching.reconstruction import reconstruct_lines
+        """Return the lines, and the settings that decided about them."""
+        from hyperspy_stereo.engines.matching.reconstruction import Tracer, reconstruct_lines
         from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
+        from hyperspy_stereo.legacy.scm_lines import match_by_network
         from hyperspy_stereo.signals.steps.reconstructing import (
             detected_views,
             measure_face_distance,
@@ -311,7 +323,10 @@ class DislocationMap(ViewStack):
         probability = check_probabilities(maps._views_array())
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
-        tracer = trace_pair if suits_tracing(views.seen) else None
+        by_geometry = "tracer" if suits_tracing(views.seen) else "matcher"
+        engine = by_geometry if matcher == "auto" else matcher
+        tracers: dict[str, Tracer] = {"tracer": trace_pair, "scm": match_by_network}
+        tracer = tracers.get(engine)
         matched = reconstruct_lines(
             views, disparity_range, min_confidence, min_length, refine, show, tracer
         )
@@ -323,7 +338,7 @@ class DislocationMap(ViewStack):
             "disparity_range": disparity_range,
             "refine": refine,
             **({"has_parallax": False} if is_one_image else {}),
-            "engine": "matcher" if tracer is None else "tracer",
+            "engine": engine,
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
             **measure_face_distance(views, lines.points[:, 2]),

@@ -63,12 +63,13 @@ class LightFieldMap(DislocationMap):
         min_length: float | None,
         disparity_range: tuple[float, float] | None,
         refine: str | None,
+        matcher: str,
         show_progressbar: bool | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
-        if disparity_range is not None or refine == "joint":
+        if disparity_range is not None or refine == "joint" or matcher != "auto":
             raise ValueError(
-                'disparity_range and refine="joint" belong to the matching of views; in a light '
-                "field the depths are found with the lines. Leave them out."
+                'disparity_range and refine="joint" belong to the matching of views, and so does '
+                "matcher; in a light field the depths are found with the lines. Leave them out."
             )
         return light_field.traced_network(self, self._cores(), min_confidence, min_length)
 

@@ -23,8 +23,14 @@ LINE_MARGIN_PX = 3  # beside a line, in which the texture of the faces is not re
 MIN_DEPTHS_IN_FOIL = 0.8  # fraction of the lines' span in depth; nearer peaks are not both faces
 
 
-def checked_settings(disparity_range: object, refine: object) -> tuple[float, float] | None:
+def checked_settings(
+    disparity_range: object, refine: object, matcher: object
+) -> tuple[float, float] | None:
     """Check the arguments of ``reconstruct()`` that matching takes; return the first."""
+    if not isinstance(matcher, str) or matcher not in ("auto", "scm"):
+        raise ValueError(
+            f'matcher must be "auto" or "scm" (the published stereo network), got {matcher!r}.'
+        )
     if refine is not None and str(refine) not in ("auto", "joint"):
         raise ValueError(
             'refine must be "joint" (lines are fitted to all views at once), None (depths as '
