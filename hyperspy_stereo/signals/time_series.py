@@ -49,10 +49,15 @@ def over_time(make: Callable[..., ViewStack], images: Sequence[Any]) -> ViewStac
         return image.inav[number] if isinstance(image, BaseSignal) else image[number]
 
     frames = [make(*(frame(i, number) for i in images)) for number in range(counts.pop())]
-    series = hs.stack(frames, new_axis_name="time", show_progressbar=False)
+    series = hs.stack(frames, new_axis_name="time", stack_metadata=0, show_progressbar=False)
     if signals and signals[0].axes_manager.navigation_dimension == 1:
         known, time = signals[0].axes_manager.navigation_axes[0], series.axes_manager["time"]
-        time.scale, time.offset, time.units = known.scale, known.offset, known.units
+        time.units = known.units
+        if known.is_uniform:
+            time.scale, time.offset = known.scale, known.offset
+        else:
+            time.convert_to_non_uniform_axis()
+            series.axes_manager["time"].axis = known.axis
     return series
 
 

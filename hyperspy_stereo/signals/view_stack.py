@@ -22,6 +22,7 @@ from hyperspy_stereo.records.warning_classes import (
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.renewal.stack_elements import restore_own_settings
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.few_views.origins import Origin, release_source
 
@@ -401,10 +402,12 @@ class ViewStack(SafeSaving, Signal2D):
         directions = self._directions()
         sliced = partial(super()._slicer, slices, isNavigation, out=out)
         result = self._carrying_frames(sliced, out)
-        if not directions:
-            return result
         taken = self._get_array_slices(slices, isNavigation)
         n_navigation = self.axes_manager.navigation_dimension
+        if n_navigation == 2 and out is None:
+            restore_own_settings(self, result, taken)
+        if not directions:
+            return result
         image = taken[n_navigation:]
         mirrored = [isinstance(t, slice) and (t.step or 1) < 0 for t in image[::-1]]
         signs = np.where(mirrored, -1.0, 1.0) if len(mirrored) == 2 else 1.0

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.files.axes import pixel_along
+from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warn_user
 from hyperspy_stereo.signals import checks, scan_state
@@ -22,6 +24,7 @@ PARAMETERS = {
     "defocus_sign": "the side of the focus (1 if the specimen lies beyond it, -1 if before it)",
 }
 STEP_LIMITS_NM = (1e-3, 1e3)
+MAX_STEP_DIFFERENCE = 0.02  # relative, between x and y
 
 
 def write_parameters(
@@ -43,11 +46,24 @@ def write_parameters(
     if defocus_sign is not None:
         scan.metadata.set_item(DEFOCUS_SIGN, int(defocus_sign))
     if step is not None:
+        _warn_of_two_steps(scan, step)
         for axis in scan.axes_manager.navigation_axes[:2]:
             axis.offset *= step / abs(axis.scale)
             axis.scale = np.sign(axis.scale) * step
             axis.units = "nm"
         scan_state.current_defocus(scan)
+
+
+def _warn_of_two_steps(scan: Signal2D, step: float) -> None:
+    axes = scan.axes_manager.navigation_axes[:2]
+    sizes = [abs(size) * METRES.get(unit, 1.0) for size, unit in map(pixel_along, axes)]
+    if len(sizes) == 2 and abs(sizes[1] / sizes[0] - 1) > MAX_STEP_DIFFERENCE:
+        warn_user(
+            f"The steps of this scan were {sizes[1] / sizes[0]:.3g} times as long along y as "
+            f"along x, and both are now {step:g} nm. If they do differ, this distorts the lines: "
+            "load the scan again, and rebin() it to square steps first.",
+            CalibrationWarning,
+        )
 
 
 def follow_defocus_sign(scan: Signal2D, given: int | None) -> int | None:

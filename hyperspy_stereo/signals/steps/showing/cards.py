@@ -149,6 +149,8 @@ def _images_of_scan(scan: Signal2D) -> dict[str, np.ndarray]:
         return {}
     stride = -(-max(scan.data.shape[:2]) // SAMPLED_POSITIONS)
     sample = scan.data[::stride, ::stride]
+    if sample.dtype.kind == "f":  # masked pixels and lost patterns may be NaN
+        sample = np.nan_to_num(sample, posinf=0, neginf=0)
     pattern, image = (sample.mean(axis, dtype=np.float32) for axis in ((0, 1), (2, 3)))
     return {"mean pattern": sample_image(pattern), "all counts": image}
 
