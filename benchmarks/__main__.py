@@ -30,6 +30,8 @@ SUBJECTS = {
     ],
     "scans": [
         "light-field",
+        "in-focus",
+        "uncorrected",
         "few-views",
         "few-views-cost",
         "segment-geometry",

@@ -133,6 +133,16 @@ IN_FOCUS = {
         KINDS["light"], dose=(4_000, 40_000), convergence_angle=(28, 65), is_in_focus=True
     ),
 }
+# Weak absorption makes the contrast of a line the same near both faces.
+FAINT_IN_FOCUS = {
+    "faint": replace(
+        IN_FOCUS["light"],
+        voltages=(300.0,),
+        convergence_angle=(28, 90),
+        dose=(3_000, 12_000),
+        step=(3.5, 4.5),
+    )
+}
 # Lenses without a corrector, from a high-resolution pole piece to an analytical one.
 UNCORRECTED = Kind(
     crystals=(*Kind.crystals, "Fe"),
@@ -157,6 +167,7 @@ HALVES = {
     "frozen-near-focus": (68_200, 4 * len(FRINGES), NEAR_FOCUS),
     "development-in-focus": (69_100, 6 * len(IN_FOCUS), IN_FOCUS),
     "frozen-in-focus": (69_200, 4 * len(IN_FOCUS), IN_FOCUS),
+    "development-faint-in-focus": (69_600, 24, FAINT_IN_FOCUS),
     # The same foils under each aperture.
     **{
         f"{half}-uncorrected-{mrad}": (

@@ -147,16 +147,16 @@ def stripe_weights(power: np.ndarray, kx: np.ndarray, ky: np.ndarray) -> np.ndar
     return np.minimum(MAX_STRIPE_POWER * usual / np.maximum(power, 1e-30), 1).astype(np.float32)
 
 
-def part_with_most_contrast(views: np.ndarray) -> np.ndarray:
+def part_with_most_contrast(views: np.ndarray, side: int = PART_PX) -> np.ndarray:
     """Return views (V, Ny, Nx) whole, or of large ones the square that shows most."""
-    if max(views.shape[1:]) <= PART_PX:
+    if max(views.shape[1:]) <= side:
         return views
     groups = np.array_split(views, min(len(views), 16))
     images = np.stack([group.sum(axis=0, dtype=np.float32) for group in groups])
     fine = ndimage.uniform_filter(images, (1, 3, 3))
     coarse = ndimage.uniform_filter(images, (1, 11, 11))
     contrast = np.abs(fine - coarse).sum(axis=0)
-    height, width = (min(n, PART_PX) for n in contrast.shape)
+    height, width = (min(n, side) for n in contrast.shape)
     sums = np.pad(contrast.cumsum(axis=0, dtype=float).cumsum(axis=1), ((1, 0), (1, 0)))
     sums = sums[height:] - sums[:-height]
     sums = sums[:, width:] - sums[:, :-width]

@@ -18,7 +18,6 @@ from hyperspy_stereo.records.provenance import record_of, sources_of
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     WarningLog,
-    warn_user,
     warnings_of,
     withdraw_warnings,
 )
@@ -35,6 +34,7 @@ from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, f
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import ancestry, renewing, scan_basis, scan_slices
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
+from hyperspy_stereo.signals.renewal.stack_elements import restore_own_settings
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
@@ -343,7 +343,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         It is measured along the Kikuchi band, and the flip across the band, where contamination or
         lines show it. A specimen without a band, such as a calibration specimen, shows both in the
-        whole disc. What is given is checked against the data.
+        whole disc. Near the focus, the contrast of the dislocations tells the rotation too, and
+        mostly the mirror image. What is given is checked against the data.
 
         Parameters
         ----------
@@ -355,8 +356,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             earlier, or measured, or else taken as False. A wrong flip reverses the sign of every
             Burgers vector.
         defocus_sign : {-1, 1}, optional
-            Whether the specimen lies mostly below (+1) or above (-1) the focus plane. Data alone
-            cannot tell a rotation from that plus 180 degrees; without it, it lies in (-90, 90].
+            Whether the specimen lies mostly below (+1) or above (-1) the focus plane. Parallax
+            cannot tell a rotation from that plus 180 degrees; without it, the rotation of a
+            defocused scan lies in (-90, 90].
         show_progressbar : bool, optional
 
         Returns
@@ -369,12 +371,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the convergence angle is not known, or the views show no parallax.
+            If the convergence angle is not known, or the views show neither parallax nor lines.
 
         Warns
         -----
         UserWarning
-            If the rotation is uncertain, or measured without `defocus_sign`: depth may be mirrored.
+            If the rotation is uncertain, or the depth may be mirrored.
             If the data contradict what is given.
 
         Examples
@@ -393,13 +395,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         flip = bool(self.metadata.get_item("Stereo.scan_flip") if scan_flip is None else scan_flip)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         if rotation is not None:
-            angle, sigma = checks.real_number(rotation, "rotation", "degrees"), None
+            angle, sigma, method = checks.real_number(rotation, "rotation", "degrees"), None, None
             defocus, shown_flip = calibrating.check_rotation(self, angle, flip, show_progressbar)
         else:
             with checks.clock("Finding the rotation", show_progressbar):
-                fit, shown_flip = calibrating.measure_rotation(
-                    self, flip, defocus_sign, show_progressbar
-                )
+                measured = calibrating.measure_rotation(self, flip, defocus_sign, show_progressbar)
+            angle, sigma, defocus, shown_flip, method = measured
             if shown_flip is not None and shown_flip != flip:
                 if source == "given":
                     warnings.warn(
@@ -409,13 +410,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                         stacklevel=2,
                     )
                 flip, source = shown_flip, "measured"
-            angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
-            if defocus_sign is None:
-                warn_user(calibrating.MAY_BE_MIRRORED, CalibrationWarning)
         if source == "assumed" and shown_flip == flip:
             source = "measured"
         scan_state.write(self, scan_rotation=angle, scan_rotation_sigma=sigma)
-        scan_state.write(self, scan_flip=flip, scan_flip_source=source)
+        scan_state.write(self, scan_rotation_by=method, scan_flip=flip, scan_flip_source=source)
         scan_state.write_defocus(self, defocus)
         calibrating.warn_of_other_sign(self, defocus_sign if sigma is None else None)
         return log.recorded_in(self, "calibrate_rotation")
@@ -627,7 +625,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             Semi-angle of the probe in mrad; needed unless it is in the metadata.
         defocus_sign : {-1, 1}, optional
             Whether the specimen lies mostly beyond (+1) or before (-1) the focus of the probe.
-            Without it, or a calibrated rotation, the depth may be mirrored.
+            Without it, or a calibrated rotation, the depth may be mirrored, with a warning. Leave
+            it out for a scan that is focused on the foil.
         min_confidence : float
             Least mean probability of a core along a line.
         min_length : float, optional
@@ -654,7 +653,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         ------
         ValueError
             If the convergence angle is not known, there is no disc, or there are lines but no
-            parallax to calibrate by.
+            Kikuchi band.
 
         Warns
         -----
@@ -945,7 +944,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 return no_parallax
         else:
             calibrating.warn_of_other_sign(self, defocus_sign)
-            if defocus_sign is not None:
+            is_in_focus = known("Stereo.scan_rotation_by") == "lines" and not known(
+                "Stereo.defocus"
+            )
+            if defocus_sign is not None and not is_in_focus:
                 withdraw_warnings(self, "calibrate_rotation", Doubt.FOCUS_SIDE_UNKNOWN)
         return refusal
 
@@ -1251,6 +1253,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         if out is not None:
             scan_slices.replace(self, out)
         scan_slices.carry(self, result if out is None else out, taken)
+        if self.axes_manager.navigation_dimension == 3 and out is None:
+            restore_own_settings(self, result, taken)
         return result
 
     def crop(self, axis, start=None, end=None, convert_units=False):

@@ -183,6 +183,14 @@ def beam_energy(signal) -> float:
     return float(energy)
 
 
+def plausible_voltage(signal: Signal2D) -> float | None:
+    """Return the voltage in kV, if the metadata state one that a microscope can have."""
+    energy = signal.metadata.get_item(BEAM_ENERGY)
+    is_number = isinstance(energy, int | float | np.number)
+    is_plausible = is_number and ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]
+    return float(energy) if is_plausible else None
+
+
 def stated_step_nm(signal: Signal2D) -> float | None:
     """Return the step of a scan along x in nm; None if its axis has no unit of length."""
     axes = signal.axes_manager.navigation_axes

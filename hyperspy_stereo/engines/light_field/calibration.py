@@ -31,6 +31,9 @@ class Calibration:
         Factor on the scatter of the depths of a line's pixels: a whole line is surer than they are.
     recall_fit, precision_fit : tuple of float
         Linear regressions of the two estimates of `quality.Quality`.
+    spherical_recall_fit, spherical_precision_fit : tuple of float
+        What they miss without a corrector, from the measured aberration and its error. These are
+        fitted by ``scans uncorrected --fit``.
     thickness_factor, thickness_error : float
         Factor on the U-Net's mean thickness, and the relative standard deviation that is left.
     length_error : float
@@ -63,6 +66,8 @@ class Calibration:
     joint_sigma_factors: tuple[float, ...]
     edge_thickness_error: float = 0.0
     stretch: tuple[float, float] = (1.0, 1.0)
+    spherical_recall_fit: tuple[float, ...] = ()
+    spherical_precision_fit: tuple[float, ...] = ()
 
 
 @cache

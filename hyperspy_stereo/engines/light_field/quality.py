@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 
@@ -10,6 +10,11 @@ from hyperspy_stereo.engines.light_field.calibration import Calibration, predict
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 
 POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
+LIMITS = 0.05, 0.95  # of an estimate
+MIN_C3_PX = 3e4  # of a lens without a corrector; this is 0.1 mm at a usual step
+MAX_LOWERING = 0.4  # by its aberration
+# Over this range of its sigma, a rotation becomes arbitrary, and depths as good as a constant one.
+UNSURE_ROTATION_DEG, AT_ANY_ROTATION = (20.0, 35.0), 0.35
 # Each of these parts the usual scans of the proving ground from those that have that difficulty.
 LOW_ELECTRONS = 5000.0  # per position, in the disc
 SMALL_PARALLAX_PX = 1.6  # across the foil, at the rim of the disc
@@ -30,13 +35,36 @@ class Quality:
     def estimate(cls, features: list[float], coverage: float, calibration: Calibration) -> Quality:
         """Estimate from the `quality_features` of the lines."""
         fits = calibration.recall_fit, calibration.precision_fit
-        recall, precision = np.clip([predicted(fit, features) for fit in fits], 0.05, 0.95).tolist()
+        recall, precision = np.clip([predicted(fit, features) for fit in fits], *LIMITS).tolist()
         return cls(recall, precision, coverage)
 
     @property
     def is_poor(self) -> bool:
         """Whether about half of the lines may be missing or at a wrong depth."""
         return self.recall < POOR_RECALL
+
+
+def allow_for_aberration(quality: Quality, cores: CoreVolume, convergence_angle: float) -> Quality:
+    """Return the estimates for a scan without a probe corrector; others stay as they are.
+
+    The U-Net is too sure where the lens is strong, and fits the views badly. The estimates are only
+    ever lowered, since independent simulations of such probes give worse lines than ours.
+    """
+    if cores.binning * abs(cores.spherical) < MIN_C3_PX * (convergence_angle / 1000) ** 3:
+        return quality
+    features, calibration = (abs(cores.spherical), cores.spherical_error), cores.calibration
+    fits = calibration.spherical_recall_fit, calibration.spherical_precision_fit
+    changes = np.clip([predicted(fit, features) for fit in fits], -MAX_LOWERING, 0)
+    recall, precision = np.clip(changes + np.array([quality.recall, quality.precision]), *LIMITS)
+    return replace(quality, recall=float(recall), precision=float(precision))
+
+
+def allow_for_rotation(quality: Quality, sigma: float) -> Quality:
+    """Return the estimates for a scan rotation that is uncertain by `sigma` degrees."""
+    ceiling = float(np.interp(sigma, UNSURE_ROTATION_DEG, (LIMITS[1], AT_ANY_ROTATION)))
+    return replace(
+        quality, recall=min(quality.recall, ceiling), precision=min(quality.precision, ceiling)
+    )
 
 
 def quality_features(right: np.ndarray, presence: np.ndarray, clutter: np.ndarray) -> list[float]:
@@ -56,7 +84,7 @@ def causes_of_poor_result(cores: CoreVolume, quality: Quality) -> list[str]:
             abs(cores.spherical) / STRONG_SPHERICAL_PX,
             f"The spherical aberration of the lens moves the rim of the disc by "
             f"{abs(cores.spherical) * cores.binning:.0f} px, which cannot be undone for diffracted "
-            "beams: use a smaller aperture, or a corrected microscope.",
+            "beams: use an aperture of about 20 mrad, or a corrected microscope.",
         ),
         (
             LOW_ELECTRONS / max(cores.electrons, 1.0),

@@ -14,7 +14,11 @@ from hyperspy_stereo.engines.light_field import linking
 from hyperspy_stereo.engines.light_field.cores import INCLUSION, CoreVolume
 from hyperspy_stereo.engines.light_field.depths import Section
 from hyperspy_stereo.engines.light_field.loops import Loop, find_loops
-from hyperspy_stereo.engines.light_field.quality import Quality, quality_features
+from hyperspy_stereo.engines.light_field.quality import (
+    Quality,
+    allow_for_aberration,
+    quality_features,
+)
 from hyperspy_stereo.engines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
@@ -137,7 +141,8 @@ def lines_from_cores(
     clutter = _clutter_at(joined("voxels"), cores)
     features = quality_features(joined("right"), joined("presence"), clutter)
     coverage = len(clutter) / int(cores.searched.sum())
-    return network, Quality.estimate(features, coverage, cores.calibration)
+    quality = Quality.estimate(features, coverage, cores.calibration)
+    return network, allow_for_aberration(quality, cores, convergence_angle)
 
 
 def _ring_of(loop: Loop, cores: CoreVolume, tan_angle: float) -> _Line:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar, cast
 
@@ -17,6 +18,8 @@ from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
 
 SURVEY_PX = 96  # side of the windows in which noise and lens are measured
 MAX_BINNING, MIN_BINNED_PX = 8, 48
+MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
+MIN_SIDE_PX = 16  # that this binning leaves
 # Interpolation and shared detector pixels make views smoother than their counts alone would.
 ELECTRONS_PER_WEIGHT = 0.45
 
@@ -51,6 +54,13 @@ def focused_field(views: Views, binning: int) -> tuple[LightField, Lens]:
     )
     shifts = torch.from_numpy(lens.shifts(field.incidence.numpy())).float()
     return field.shifted(shifts + lens.defocus * field.incidence), lens
+
+
+def choose_binning(step_nm: float | None, shape: Sequence[int]) -> int:
+    """Return the binning that brings a finely sampled scan to a step that the U-Net knows."""
+    if step_nm is None or step_nm >= MIN_STEP_NM:
+        return 1
+    return min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SIDE_PX)
 
 
 def can_be_binned(shape: tuple[int, int], binning: int) -> bool:

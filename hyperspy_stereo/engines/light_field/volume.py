@@ -137,8 +137,7 @@ def find_cores(
     """
     while True:
         field, lens = _focus(views, binning)
-        step = None if optics.step is None else binning * optics.step
-        binned_optics = replace(optics, step=step, defocus=lens.defocus, spherical=lens.spherical)
+        binned_optics = _through_lens(optics, lens, binning)
         logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
         if thickness < MAX_THICKNESS_PX or not can_be_binned(field.shape, binning):
             break
@@ -166,6 +165,31 @@ def find_cores(
         spherical=lens.spherical,
         spherical_error=lens.spherical_error,
     )
+
+
+def read_both_ways(
+    views: Views, network: LineNet, optics: Optics, binning: int
+) -> tuple[list[Mixture], np.ndarray]:
+    """Read a small light field as it is, and upside down.
+
+    Return for both the lines at all pixels within the scan, and the logit that depths are mirrored.
+    """
+    field, lens = focused_field(views, binning)
+    optics = _through_lens(optics, lens, binning)
+    margin = _margin_for(0.0)
+    height, width = (STRIDE * math.ceil(size / STRIDE) + 2 * margin for size in field.shape)
+    window = field.window(-margin, -margin, height, width)
+    (upright,) = _read(network, [(window, MIRRORS[0])], 0.0, optics)
+    (mirrored,) = _read(network, [(window.inverted(), MIRRORS[0])], 0.0, optics.inverted())
+    is_inside = window.inside[margin:-margin, margin:-margin] > 0
+    readings = upright, mirrored
+    mixtures = [Mixture(*(part[is_inside] for part in each.mixture)) for each in readings]
+    return mixtures, np.array([each.inversion for each in readings])
+
+
+def _through_lens(optics: Optics, lens: Lens, binning: int) -> Optics:
+    step = None if optics.step is None else binning * optics.step
+    return replace(optics, step=step, defocus=lens.defocus, spherical=lens.spherical)
 
 
 def _focus(views: Views | Segments, binning: int) -> tuple[Field, Lens]:

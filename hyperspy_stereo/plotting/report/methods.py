@@ -125,7 +125,9 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
     elif sigma is None:
         how = f"was taken as {rotation:.1f}°"
     else:
-        how = f"was measured from the parallax as {rotation:.1f}° ± {sigma:.1f}°"
+        by_lines = stereo.get("scan_rotation_by") == "lines"
+        evidence = "parallax and the contrast of the lines" if by_lines else "parallax"
+        how = f"was measured from the {evidence} as {rotation:.1f}° ± {sigma:.1f}°"
     sentences.append(f"The rotation between scan and detector {how}.")
     sentences += [] if rotation is None else _assumptions(stereo)
     if (crystal := stereo.get("Crystal")) is not None:

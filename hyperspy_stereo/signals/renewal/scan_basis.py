@@ -111,6 +111,7 @@ STORED = {
     "calibrate_rotation": (
         Stored("scan_rotation", _OF_ROTATION, if_measured=Basis.RECORDING),
         Stored("scan_rotation_sigma", _OF_ROTATION, if_measured=Basis.RECORDING),
+        Stored("scan_rotation_by", _OF_ROTATION, if_measured=Basis.RECORDING),
         Stored("scan_flip", Basis.HANDEDNESS),
         Stored("scan_flip_source", Basis.HANDEDNESS),
         Stored("defocus", Basis.DETECTOR | Basis.RECORDING),

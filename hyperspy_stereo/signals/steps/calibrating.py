@@ -9,7 +9,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.records.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+    defer_warnings,
+    warn_user,
+)
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -19,16 +24,25 @@ from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, sc
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
+from hyperspy_stereo.signals.steps.rotation_by_lines import (
+    Rotation,
+    read_lines,
+    settle_rotation,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.engines.light_field.rotation import LineEvidence
     from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 
 Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's centre in px
 
 # A given rotation is doubted if it is this far from the measured one, and by so many sigma.
 MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS = 12.0, 3.0
+# From these sigmas of the parallax, the lines are asked too; the second holds for a known side.
+NEAR_FOCUS_SIGMA_DEG, MAX_SIGNED_SIGMA_DEG = 5.0, 8.0
+MIN_DEFOCUS_NM = 110.0  # of the lines; nearer than that, the focus may lie within the foil
 MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the defocus is unsure
 # The rows follow a band that moves by the first, and as far as the second to either side: beyond it
 # too little of the disc would be left for them.
@@ -224,18 +238,58 @@ def clear_slit(signal: Signal2D, line: Line, show_progressbar: bool | None) -> S
 
 def measure_rotation(
     signal: Signal2D, flip: bool, defocus_sign: int | None, show_progressbar: bool | None
-) -> tuple[RotationFit, bool | None]:
-    """Return the rotation, and the flip if the data show it; a band is calibrated first."""
+) -> Rotation:
+    """Return the rotation by the parallax, and near the focus by the lines too; warn if unsure."""
     if not signal.metadata.has_item("Stereo.kikuchi_azimuth"):
         try:
             measure_kikuchi(signal, show_progressbar)
         except ValueError as no_band:
             try:
-                return _rotation_along(signal, None, flip, defocus_sign, show_progressbar)
+                fit, shown = _rotation_along(signal, None, flip, defocus_sign, show_progressbar)
             except ValueError as no_parallax:
                 raise ValueError(f"{no_parallax} {no_band}") from None
+            return _by_parallax(fit, shown, defocus_sign)
     line = line_of_detectors(signal, "auto", show_progressbar)
-    return _rotation_along(signal, line, flip, defocus_sign, show_progressbar)
+    try:
+        with defer_warnings() as of_parallax:
+            fit, shown = _rotation_along(signal, line, flip, defocus_sign, show_progressbar)
+    except ValueError:
+        if (lines := _read_lines(signal, line, flip)) is None:
+            raise
+        return settle_rotation(lines, None, False, defocus_sign)
+
+    has_side = defocus_sign is not None and _is_defocused(signal, fit)
+    if fit.sigma > (MAX_SIGNED_SIGMA_DEG if has_side else NEAR_FOCUS_SIGMA_DEG):
+        lines = _read_lines(signal, line, flip if shown is None else shown)
+        if lines is not None:
+            is_off_focus = _is_off_focus(signal, fit)
+            rotation = settle_rotation(lines, fit, is_off_focus, defocus_sign, has_side)
+            return rotation._replace(flip=shown)
+    for message in of_parallax.messages:
+        warn_user(message, CalibrationWarning)
+    return _by_parallax(fit, shown, defocus_sign)
+
+
+def _by_parallax(fit: RotationFit, shown_flip: bool | None, defocus_sign: int | None) -> Rotation:
+    if defocus_sign is None:
+        warn_user(MAY_BE_MIRRORED, CalibrationWarning)
+    return Rotation(fit.angle, float(fit.sigma), fit.defocus, shown_flip, "parallax")
+
+
+def _read_lines(signal: Signal2D, line: Line, flip: bool) -> LineEvidence | None:
+    band = band_of_line(signal, scan_state.disc_frames(signal), line)
+    return read_lines(signal, line[0], band, flip)
+
+
+def _is_defocused(signal: Signal2D, fit: RotationFit) -> bool:
+    """Return whether the specimen is so far from the focus that the operator knows its side."""
+    step_nm, scale = scan_state.stated_step_nm(signal), signal.axes_manager.navigation_axes[0].scale
+    is_far = step_nm is None or abs(fit.defocus / scale) * step_nm > MIN_DEFOCUS_NM
+    return is_far and _is_off_focus(signal, fit)
+
+
+def _is_off_focus(signal: Signal2D, fit: RotationFit) -> bool:
+    return abs(fit.defocus) * parallax_per_depth(signal) > MIN_SIGNED_PARALLAX_PX
 
 
 def _rotation_along(
@@ -312,7 +366,12 @@ def check_rotation(
         fit = replace(fit, angle=fit.angle - np.copysign(180, fit.angle), defocus=-fit.defocus)
     error = abs((rotation - fit.angle + 180) % 360 - 180)
     is_other_flip = measured_flip not in (None, flip)
-    if is_other_flip or error > max(MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma):
+    is_other_angle = error > max(MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma)
+    if is_other_angle and fit.sigma > NEAR_FOCUS_SIGMA_DEG and (line := band_if_any(signal)):
+        lines = _read_lines(signal, line, flip)
+        if lines is not None and lines.allows(rotation):
+            return None, None
+    if is_other_flip or is_other_angle:
         mirrored = f" with scan_flip={measured_flip}" if is_other_flip else ""
         warnings.warn(
             Doubt.ROTATION_CONTRADICTED.flag(
@@ -325,8 +384,7 @@ def check_rotation(
             stacklevel=3,
         )
         return None, None
-    is_clear = abs(fit.defocus) * parallax_per_depth(signal) > MIN_SIGNED_PARALLAX_PX
-    return fit.defocus if is_clear else None, measured_flip
+    return fit.defocus if _is_off_focus(signal, fit) else None, measured_flip
 
 
 def warn_of_other_sign(signal: Signal2D, defocus_sign: int | None) -> None:

@@ -32,10 +32,9 @@ from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.scan_state import (
-    BEAM_ENERGY,
     CONVERGENCE_ANGLE,
-    ENERGY_LIMITS_KEV,
     disc_frames,
+    plausible_voltage,
     write,
 )
 from hyperspy_stereo.signals.steps import projecting
@@ -55,8 +54,8 @@ GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 CORES_FORMAT = 4
 BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 ATTACHED_IMAGES = "Stereo.Detection.images"
+ROTATION_SIGMA = "Stereo.scan_rotation_sigma"
 THRESHOLD = 0.5
-MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
 MIN_SCAN_PX = 16
 MIN_ELECTRONS = 1000.0  # per position, in the disc
@@ -119,6 +118,7 @@ def read_cores(
     """Return what `detect_cores` does, for the `arrays` of a light field or of segments."""
     from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
     from hyperspy_stereo.engines.light_field.features import Optics
+    from hyperspy_stereo.engines.light_field.views import choose_binning
     from hyperspy_stereo.neural.device import device_for_volumes
     from hyperspy_stereo.signals.steps import core_networks
 
@@ -129,10 +129,8 @@ def read_cores(
     pixel_size, units = views._image_axes()
     step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else None
     angle, band_width = (views.metadata.get_item(name) for name in (CONVERGENCE_ANGLE, BAND_WIDTH))
-    optics = Optics(step_nm, float(angle), voltage=_voltage(views), band_width=band_width)
-    binning = 1
-    if step_nm is not None and step_nm < MIN_STEP_NM:
-        binning = min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SCAN_PX)
+    optics = Optics(step_nm, float(angle), voltage=plausible_voltage(views), band_width=band_width)
+    binning = choose_binning(step_nm, shape)
     show = checks.wanted(show_progressbar)
     calibration_text = json.dumps(info["calibration"]) if "calibration" in info else ""
     stretch = calibration_from_text(calibration_text).stretch
@@ -221,7 +219,10 @@ def traced_network(
     The lines keep the images `source`, or else those of the views.
     """
     from hyperspy_stereo.engines.light_field.findings import findings_of, warnings_for
-    from hyperspy_stereo.engines.light_field.quality import causes_of_poor_result
+    from hyperspy_stereo.engines.light_field.quality import (
+        allow_for_rotation,
+        causes_of_poor_result,
+    )
     from hyperspy_stereo.engines.light_field.reconstruction import MIN_LENGTH_PX
     from hyperspy_stereo.signals.steps import core_networks
 
@@ -251,6 +252,7 @@ def traced_network(
                 stacklevel=3,
             )
         return network, record
+    quality = allow_for_rotation(quality, views.metadata.get_item(ROTATION_SIGMA) or 0.0)
     thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
     record |= {
         "thickness": thickness,
@@ -372,17 +374,6 @@ def _thickness_per_px(network: DislocationNetwork, cores: CoreVolume, angle: flo
     """Return the thickness, in the unit of the lines, for each px of parallax between the faces."""
     depth_per_px = cores.binning * network.pixel_size / np.tan(angle / 1000)
     return float(cores.calibration.thickness_factor * depth_per_px)
-
-
-def _voltage(views: ViewStack) -> float | None:
-    """Return the voltage in kV, if the metadata state one that a microscope can have."""
-    energy = views.metadata.get_item(BEAM_ENERGY)
-    is_number = isinstance(energy, int | float | np.number)
-    return (
-        float(energy)
-        if is_number and ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]
-        else None
-    )
 
 
 def in_disc_radii(views: ViewStack) -> np.ndarray:

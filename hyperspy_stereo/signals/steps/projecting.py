@@ -294,6 +294,7 @@ def _as_signal(
     )
     if rotation == signal.metadata.get_item("Stereo.scan_rotation"):
         sigma = signal.metadata.Stereo.get_item("scan_rotation_sigma")
+        scan_state.write(pair, scan_rotation_by=signal.metadata.Stereo.get_item("scan_rotation_by"))
         scan_state.write(
             pair, scan_rotation_sigma=sigma, defocus=scan_state.current_defocus(signal)
         )

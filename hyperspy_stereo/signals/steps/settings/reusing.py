@@ -108,7 +108,7 @@ def _reuse_rotation(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -> 
         )
         scan.calibrate_rotation(show_progressbar=False)
         return
-    scan_state.write(scan, scan_rotation=rotation, scan_rotation_sigma=None)
+    scan_state.write(scan, scan_rotation=rotation, scan_rotation_sigma=None, scan_rotation_by=None)
     scan_state.write_defocus(scan, defocus)
     withdraw_warnings(scan, "calibrate_rotation")
     log = WarningLog()

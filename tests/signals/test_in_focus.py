@@ -1,0 +1,83 @@
+"""A scan that is focused on its foil gets its rotation from its lines, and fair estimates."""
+
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+from benchmarks.scans.line_scores import line_scores
+from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan
+from hyperspy_stereo.engines.light_field.quality import (
+    Quality,
+    allow_for_aberration,
+    allow_for_rotation,
+)
+from hyperspy_stereo.engines.light_field.rotation import Azimuth, LineEvidence, combine_azimuths
+from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.warning_classes import defer_warnings, doubts_of
+from hyperspy_stereo.scan.rotation import RotationFit
+from hyperspy_stereo.signals.steps.rotation_by_lines import settle_rotation
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+
+def evidence_for(azimuth, lead):
+    return LineEvidence(lead, 3.0).rotated(azimuth)
+
+
+def test_the_parallax_sharpens_the_lines_unless_it_is_far_from_them():
+    lines = evidence_for(200, 10)
+    assert combine_azimuths(lines, Azimuth(30, 5)).angle == pytest.approx(210, abs=2)
+    assert combine_azimuths(lines, Azimuth(100, 12)).angle == pytest.approx(200, abs=2)
+    assert lines.allows(25) and not lines.allows(110)
+
+
+@pytest.mark.parametrize(
+    ("lead", "sign", "angle", "is_open"),
+    [
+        (10, None, 30, False),
+        (2, None, 30, True),
+        (2, 1, 30, False),
+        (2, -1, -150, True),
+        (10, -1, 30, True),
+    ],
+)
+def test_the_mirror_image_is_settled_by_sure_lines_or_an_agreeing_side(lead, sign, angle, is_open):
+    fit = RotationFit(30.0, 9.0, 60.0, 0.1, 100, 0)
+    with defer_warnings() as log:
+        rotation = settle_rotation(evidence_for(30, lead), fit, True, sign)
+    assert rotation.angle == pytest.approx(angle)
+    assert (Doubt.FOCUS_SIDE_UNKNOWN in map(doubt_of, log.messages)) == is_open
+    assert all("calibrate_like()" in message for message in log.messages)
+
+
+@pytest.fixture(scope="module")
+def recording():
+    return simulated_scan(0, Kind(thickness=(150, 150), focus_above=(-75, -75)), (64, 64))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_turned", [False, True])
+def test_a_scan_in_focus_needs_no_side_and_gives_its_lines(recording, is_turned):
+    counts, truth = recording
+    scan = as_signal(counts[..., ::-1, ::-1] if is_turned else counts, truth)
+    scan.set_microscope_parameters(convergence_angle=truth["alpha_mrad"])
+    lines = scan.virtual_stereo().detect_dislocations().reconstruct()
+    stereo = lines.metadata.Stereo
+    error = stereo.scan_rotation - truth["rotation_deg"] - 180 * is_turned
+    assert stereo.scan_rotation_by == "lines" and np.cos(np.radians(error)) > 0.85
+
+    scan.calibrate_rotation(truth["rotation_deg"] + 180 * is_turned)
+    assert Doubt.ROTATION_CONTRADICTED not in doubts_of(scan)
+    with_rotation = line_scores(scan.reconstruct(), truth)["depth"]
+    assert line_scores(lines, truth)["depth"] > with_rotation - 0.15
+
+
+def test_estimates_fall_only_without_a_corrector_or_without_a_rotation():
+    fit = 0.2, -0.01, -0.6
+    calibration = SimpleNamespace(spherical_recall_fit=fit, spherical_precision_fit=fit)
+    cores = SimpleNamespace(binning=1, spherical=5, spherical_error=0.5, calibration=calibration)
+    quality = Quality(0.7, 0.8, 0.01)
+    assert allow_for_aberration(quality, cores, 30).recall == pytest.approx(0.55)
+    assert allow_for_aberration(quality, cores, 85) == allow_for_rotation(quality, 12) == quality
+    assert allow_for_rotation(quality, 40).recall < 0.4
