@@ -111,11 +111,9 @@ def main() -> None:
     print(f"medians of {len(paths)} scans; {n_refused} of their conditions were refused")
     print(medians.to_string(float_format="{:.2f}".format))
     n_pairs, *fractions = count_right_choices(table)
-    print(
-        "{:.0f} pairs, ranked rightly: score {:.2f}, F1 {:.2f}, sigma {:.2f}, estimate {:.2f}".format(
-            n_pairs, *fractions
-        )
-    )
+    names = "score", "F1", "sigma", "estimate"
+    listed = ", ".join(f"{name} {each:.2f}" for name, each in zip(names, fractions, strict=True))
+    print(f"{n_pairs:.0f} pairs, ranked rightly: {listed}")
     print(f"kinder than the truth: {np.mean(table.score > table.true):.2f} of the scores")
     print(f"time over that of one reconstruction: {table.time.median():.1f} in the median")
 
