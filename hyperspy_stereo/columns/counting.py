@@ -9,13 +9,16 @@ from scipy.special import logsumexp, softmax
 
 #: Spread of cross-sections from probe, vibration and neighbours, as a share of one atom.
 SCATTER = (0.25, 0.3, 0.4)
+#: Scales of a curve that are tried, in its standard deviations.
+SCALE_SIGMAS = np.linspace(-3, 3, 25)
+MAX_INDEPENDENT_COLUMNS = 50
 #: How unlikely a step of 0, 1, 2 or more atoms is (-log), to a nearest neighbour, which stands half
 #: an atom higher anyway, and to a second one; chosen on simulated particles.
 STEPS = ((0.0, 0.1, 0.8, 1.3), (0.0, 0.6, 1.1, 1.5))
 
 
 def count_by_cross_section(
-    cross_section: np.ndarray, sigma: np.ndarray, curve: np.ndarray
+    cross_section: np.ndarray, sigma: np.ndarray, curve: np.ndarray, curve_error: float = 0.0
 ) -> np.ndarray:
     """Probability of each number of atoms, from what columns scatter.
 
@@ -25,6 +28,9 @@ def count_by_cross_section(
         Measured ones and their standard deviations, square Angstrom.
     curve : (M + 1,) array
         Of 0, 1, 2, ... M atoms, from `hyperspy_stereo.columns.cross_sections`.
+    curve_error : float
+        Relative standard deviation of the whole curve. Each scale of it counts by how well it
+        explains all columns.
 
     Returns
     -------
@@ -37,15 +43,29 @@ def count_by_cross_section(
     array([2])
     """
     measured, sigma = np.asarray(cross_section, float), np.asarray(sigma, float)
-    step = np.gradient(curve)
-    logs = []
-    for share in SCATTER:
-        spread = np.hypot(sigma[:, None], share * step)
-        log = -(((measured[:, None] - curve) / spread) ** 2) / 2 - np.log(spread)
+    deviations = SCALE_SIGMAS if curve_error else np.zeros(1)
+
+    def weigh(fraction: float, deviation: float) -> np.ndarray:
+        scaled = (1 + curve_error * deviation) * np.asarray(curve, float)
+        spread = np.hypot(sigma[:, None], fraction * np.gradient(scaled))
+        log = -(((measured[:, None] - scaled) / spread) ** 2) / 2 - np.log(spread)
         log[:, 0] = -np.inf
-        logs.append(log)
-    # the spread that explains all columns best
-    return softmax(max(logs, key=lambda log: logsumexp(log, axis=1).sum()), axis=1)
+        return log
+
+    evidence = np.array(
+        [[logsumexp(weigh(f, each), axis=1).sum() for each in deviations] for f in SCATTER]
+    )
+    # The columns of a particle share their departures from the curve, so that they are no more
+    # evidence for a scale than a few independent ones.
+    tempered = (
+        evidence * min(MAX_INDEPENDENT_COLUMNS / max(len(measured), 1), 1) - deviations**2 / 2
+    )
+    best = int(logsumexp(tempered, axis=1).argmax())  # the spread that explains all columns best
+    by_scale = (
+        weight * softmax(weigh(SCATTER[best], deviation), axis=1)
+        for weight, deviation in zip(softmax(tempered[best]), deviations, strict=True)
+    )
+    return np.asarray(sum(by_scale))
 
 
 def with_neighbours(probability: np.ndarray, noise: np.ndarray, places: np.ndarray) -> np.ndarray:

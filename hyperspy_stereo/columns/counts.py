@@ -17,7 +17,7 @@ from hyperspy_stereo.columns.lattice import find_lattice
 from hyperspy_stereo.columns.multislice import wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
-from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
+from hyperspy_stereo.columns.scattering import CURVE_ERROR, ScanSettings, cross_sections
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
@@ -58,7 +58,8 @@ def counts_by_cross_section(
     known = cross_sections(crystal, settings, USUAL) if curve is None else _from_zero(curve)
     if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
         known = cross_sections(crystal, settings, MOST)
-    chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float))
+    error = CURVE_ERROR if curve is None else 0.0
+    chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float), error)
     noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
     places = table[["x", "y"]].to_numpy()
     for rows in table.groupby("frame").indices.values():
@@ -122,7 +123,7 @@ def counts_by_histogram(
 
 def _warn_of_other_lattice(table: pd.DataFrame, crystal: ProjectedCrystal) -> None:
     # cross-sections need no lattice, and a twinned particle has none
-    lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy())
+    lattice = find_lattice(table[table["frame"] == table["frame"].min()][["x", "y"]].to_numpy())
     if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
         warnings.warn(reason, CalibrationWarning, stacklevel=4)
 

@@ -27,6 +27,10 @@ from hyperspy_stereo.columns.multislice import (
 )
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 
+GRID_ANGSTROM = 0.09  # about, on which the wave of a column is computed
+# Each wave is computed in a box, 8 Angstrom at 300 keV; slower electrons spread further.
+HALF_BOX_WAVELENGTHS = 200
+
 
 class Imaging(NamedTuple):
     """What all columns of an image share."""
@@ -57,9 +61,8 @@ class ImageModel:
     ) -> None:
         self.shape, self.optics, self.most, self.spacing = shape, optics, most, crystal.spacing
         self.sites, self.pixel, self.wavelength = sites, pixel, wavelength(optics.beam_energy)
-        # Each wave is computed in a box, 8 Angstrom at 300 keV; slower electrons spread further.
-        side = 2 * fft.next_fast_len(round(200 * self.wavelength / pixel))
-        finer = max(round(pixel / 0.09), 1)
+        side = 2 * fft.next_fast_len(round(HALF_BOX_WAVELENGTHS * self.wavelength / pixel))
+        finer = max(round(pixel / GRID_ANGSTROM), 1)
         self.fine, self.grid = (side * finer, side * finer), pixel / finer
         self.frequency = fft.fftfreq(side, pixel).astype(np.float32)
         self.squared = frequencies_squared((side, side), pixel)

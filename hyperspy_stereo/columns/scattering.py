@@ -11,13 +11,17 @@ from scipy import fft
 
 from hyperspy_stereo.columns.multislice import (
     frequencies_squared,
-    phase_shift,
     propagation,
-    spread,
     turned,
     wavelength,
 )
 from hyperspy_stereo.columns.projection import ProjectedCrystal
+from hyperspy_stereo.columns.transmission import choose_grid, transmit
+
+GOLDEN_ANGLE = np.pi * (3 - np.sqrt(5))
+#: Relative standard deviation of a simulated curve from the true one. It stands for the error of
+#: the simulation, and for what the detector and the vibrations are usually not known by.
+CURVE_ERROR = 0.03
 
 
 @dataclass(frozen=True)
@@ -61,11 +65,11 @@ def cross_sections(
         Largest number of atoms.
     waves : int
         Directions within the probe, each with its own thermal displacements. The error
-        falls with the square root of it, and is about 1 % for 32.
+        falls with the square root of it, and is under 1 % for 32.
     side : float
         Smallest side of the simulated slab, Angstrom.
     seed : int
-        Seed of the directions and displacements.
+        Seed of the displacements.
 
     Returns
     -------
@@ -103,7 +107,7 @@ def cross_sections(
     rng = np.random.default_rng(seed)
     length = wavelength(settings.beam_energy)
     box = _upright_box(crystal, side)
-    finest = 1 / 3 / (1.05e-3 * outer / length)  # products of waves must not fold back
+    finest = choose_grid(1e-3 * outer / length)
     shape = tuple(fft.next_fast_len(int(np.ceil(n / finest))) for n in box[::-1])
     grid = (float(box[1] / shape[0]), float(box[0] / shape[1]))
     atom, places = crystal.filled((-1e-3, -1e-3), tuple(box - 1e-3))
@@ -113,30 +117,21 @@ def cross_sections(
 
     angle = 1e3 * length * np.sqrt(frequencies_squared(shape, grid))
     counted = (angle >= inner) & (angle < outer)
-    rows, across = np.nonzero(angle <= settings.convergence_angle)
-    rows = np.where(rows > shape[0] // 2, rows - shape[0], rows)
-    across = np.where(across > shape[1] // 2, across - shape[1], across)
     thickness = crystal.spacing / 2
     propagator = propagation(shape, grid, settings.beam_energy, thickness)
     slices = np.round(places[:, 2] / thickness).astype(int)
     period = round(crystal.repeat / thickness)
     y, x = np.ogrid[: shape[0], : shape[1]]
     total = np.zeros(most + 1)
-    for _ in range(waves):
-        direction = rng.integers(len(rows))
-        turns = rows[direction] * y / shape[0] + across[direction] * x / shape[1]
-        wave = turned(2 * np.pi * turns)
+    probe_radius = 1e-3 * settings.convergence_angle / length
+    for across, down in np.rint(_spread_over_disc(waves) * probe_radius * box):
+        wave = turned(2 * np.pi * (down * y / shape[0] + across * x / shape[1]))
         for number in range(2 * most):
-            phase: np.ndarray | float = 0.0
             for element in crystal.debye_waller:
                 own = (slices % period == number % period) & (elements == element)
                 if own.any():
                     moved = places[own, :2] + rng.normal(size=(own.sum(), 2)) * swing[own, None]
-                    factor = phase_shift(element, 0.0, shape, grid, settings.beam_energy)
-                    pixels = moved / grid[::-1]
-                    phase = phase + factor * fft.rfft2(spread(pixels, np.ones(len(pixels)), shape))
-            if np.ndim(phase):
-                wave = wave * turned(fft.irfft2(phase, shape))
+                    wave *= transmit(element, moved, shape, grid, settings.beam_energy)
             spectrum = fft.fft2(wave, overwrite_x=True) * propagator
             if number % 2:
                 scattered = np.abs(spectrum[counted]) ** 2
@@ -145,6 +140,13 @@ def cross_sections(
     total *= np.prod(box) / (waves * columns)
     total.flags.writeable = False  # it is cached
     return total
+
+
+def _spread_over_disc(count: int) -> np.ndarray:
+    """Return points (count, 2) that cover the unit disc evenly, as the seeds of a sunflower do."""
+    numbers = np.arange(count)
+    points = np.sqrt((numbers + 0.5) / count) * np.exp(1j * GOLDEN_ANGLE * numbers)
+    return np.column_stack([points.real, points.imag])
 
 
 def _upright_box(crystal: ProjectedCrystal, side: float) -> np.ndarray:

@@ -131,7 +131,7 @@ class ColumnMap(SafeSaving, Signal2D):
         (major over minor axis). After :meth:`count_atoms`: element, atoms, probability, lowest and
         highest (90 % of the probability lie between them); of images that are not normalised also
         `thickness`, relative to the median column; of films `change_probability`, the probability
-        that the column's count changes at some time.
+        that the column's count changes at some time (NaN if the frames were fitted one by one).
         """
         table = self._table()
         hidden = () if self._is_dark_field() else ("cross_section", "cross_section_sigma")
@@ -370,7 +370,7 @@ class ColumnMap(SafeSaving, Signal2D):
         if self._is_dark_field() and components is None:
             beam = None if beam is None else _checks.real_number(beam, "beam", "unit of the image")
             scale = counts.beam_intensity(
-                frame_of(self, 0), beam, getattr(detector, "data", detector)
+                frame_of(self, table["frame"].min()), beam, getattr(detector, "data", detector)
             )
         if scale is not None:
             settings = self._scan_settings(
@@ -386,6 +386,8 @@ class ColumnMap(SafeSaving, Signal2D):
             images = partial(frame_of, self), pixel, self._corner()
             count = wave_counts.count_film if self._is_film() else wave_counts.count_frames
             table, counted = count(table, *images, projection, lens, show)
+            if len(self._times()) > 1:  # frames that are fitted one by one cannot tell it
+                counted.setdefault("change_probability", np.full(len(table), np.nan))
         result = self._with_counts(table, counted)
         node = result.metadata.get_item(TABLE)
         node.crystal, node.spacing = material.name, projection.spacing
@@ -443,7 +445,9 @@ class ColumnMap(SafeSaving, Signal2D):
         # counts from one fit err together
         sigma = np.max([sigma, *self._counted_table(frame).get("total_sigma", [])])
         sigma = float(np.hypot(sigma, 0.02 * total))
-        return AtomTotal(total, max(total - 1.645 * sigma, 0.0), total + 1.645 * sigma)
+        # What the columns have in common is an error of scale, so the range is one of ratios.
+        factor = float(np.exp(1.645 * sigma / max(total, 1.0)))
+        return AtomTotal(total, total / factor, total * factor)
 
     def counts_over_time(self) -> pd.DataFrame:
         """Atoms of each column (one column of the table) in each frame; NaN where it is absent."""

@@ -7,14 +7,15 @@ from scipy import fft
 
 from hyperspy_stereo.columns.multislice import (
     frequencies_squared,
-    phase_shift,
     propagation,
-    spread,
     turned,
     wavelength,
 )
 from hyperspy_stereo.columns.scattering import ScanSettings
+from hyperspy_stereo.columns.transmission import choose_grid, transmit
 from hyperspy_stereo.simulation.crystallite import Crystallite
+
+WINDOW_ANGSTROM = 12.0
 
 
 def annular_scan(
@@ -23,8 +24,8 @@ def annular_scan(
     step: float,
     settings: ScanSettings | None = None,
     *,
-    grid: float = 0.05,
-    window: int = 256,
+    grid: float | None = None,
+    window: int | None = None,
     configurations: int = 4,
     seed: int = 0,
 ) -> np.ndarray:
@@ -38,10 +39,11 @@ def annular_scan(
         Side of the scan and distance of its positions, Angstrom.
     settings : ScanSettings, optional
         Energy, convergence angle and detector.
-    grid : float, default 0.05
-        Of the wave, Angstrom. It carries angles up to wavelength / (3 grid), 130 mrad at 300 keV.
-    window : int, default 256
-        Pixels of the grid around the probe that are simulated.
+    grid : float, optional
+        Of the wave, Angstrom. It carries angles up to wavelength / (3 grid). By default it reaches
+        well beyond the detector.
+    window : int, optional
+        Pixels of the grid around the probe that are simulated; by default 12 Angstrom.
     configurations : int, default 4
         Sets of displaced atoms; each position takes one at random.
     seed : int, default 0
@@ -58,9 +60,11 @@ def annular_scan(
     E. J. Kirkland, Advanced Computing in Electron Microscopy (2010), chapter 6.
     """
     settings, rng = settings or ScanSettings(), np.random.default_rng(seed)
-    reach = window // 2
-    side = int(np.ceil(field / grid)) + 2 * reach
     length = wavelength(settings.beam_energy)
+    grid = grid or choose_grid(1e-3 * settings.detector_angles[1] / length)
+    window = window or 2 * fft.next_fast_len(round(WINDOW_ANGSTROM / (2 * grid)))
+    reach = window // 2
+    side = fft.next_fast_len(int(np.ceil(field / grid)) + 2 * reach)
     depth = particle.atoms[:, 2]
     slices = np.round((depth - depth.min()) / particle.spacing).astype(int)
     swing = np.sqrt([particle.debye_waller[e] / (8 * np.pi**2) for e in particle.elements])
@@ -69,14 +73,13 @@ def annular_scan(
         moved = particle.atoms[:, :2] + rng.normal(size=(len(depth), 2)) * swing[:, None]
         layers = []
         for number in range(slices.max() + 1):
-            phase = np.zeros((side, side), np.float32)
-            for element in np.unique(particle.elements):
+            layer = np.ones((side, side), np.complex64)
+            for element in np.unique(particle.elements).tolist():
                 own = (slices == number) & (particle.elements == element)
                 if own.any():
-                    factor = phase_shift(str(element), 0.0, phase.shape, grid, settings.beam_energy)
-                    drawn = spread(moved[own] / grid + reach, np.ones(own.sum()), phase.shape)
-                    phase += fft.irfft2(factor * fft.rfft2(drawn), phase.shape)
-            layers.append(turned(phase))
+                    positions, energy = moved[own] + reach * grid, settings.beam_energy
+                    layer *= transmit(element, positions, (side, side), (grid, grid), energy)
+            layers.append(layer)
         gratings.append(layers)
 
     shape = (window, window)

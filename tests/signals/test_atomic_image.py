@@ -48,7 +48,7 @@ def test_platinum_is_counted(platinum):
     _, counted, truth = platinum
     error, found, false = errors(counted.columns, truth)
     assert found == 1 and false == 0
-    assert (error == 0).mean() > 0.75 and np.abs(error).max() == 1
+    assert (error == 0).mean() > 0.75 and np.abs(error).max() <= 1
     assert abs(counted.total_atoms().atoms / truth.atoms.sum() - 1) < 0.06
     table = counted.columns
     assert set(table.element) == {"Pt"}

@@ -25,7 +25,8 @@ MAX_GAP = 1.7  # side of a triangle of columns, over the median longest side, wi
 MIN_NOISE_FRACTION = 0.7  # of the noise of the pixels, which the fit leaves between columns
 MIN_HEIGHT_FRACTION = 0.01  # of the median column; the model is not better than this at any dose
 SPIKE_SIGNIFICANCE, JUMP_SIGNIFICANCE = 6.0, 5.0  # standard deviations
-MIN_PEAKS_IN_ROW, SAME_ROW_SPACINGS = 3, 0.2
+# The peaks of a jump lie anywhere in the gap between two rows of columns.
+MIN_PEAKS_IN_ROW, SAME_ROW_SPACINGS = 3, 0.4
 JUMP_SPACINGS = 1.5  # on either side of a jump of the scan, where the columns are distorted
 
 
