@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Any
 
 import numpy as np
 from scipy import fft
@@ -22,6 +23,14 @@ class FoundColumns:
     ellipticity: np.ndarray | None = None  # (N,) its major over its minor axis
     spacing: float | None = None  # of the lattice, on which the search was based
     uneven_support: float = 0.0  # by how much it varies under a column, in median cross-sections
+
+    def emptied(self) -> FoundColumns:
+        """Return no columns, with the same kinds of measurement."""
+        arrays = {
+            name: value for name, value in vars(self).items() if isinstance(value, np.ndarray)
+        }
+        empty: dict[str, Any] = {name: array[:0] for name, array in arrays.items()}
+        return replace(self, **empty)
 
     def __len__(self) -> int:
         return len(self.places)

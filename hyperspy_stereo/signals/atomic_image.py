@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterator
+from itertools import compress
 
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
@@ -18,6 +19,7 @@ from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.noise.film_frames import FrameSurvey, survey_frames
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     RecordedWarning,
@@ -79,8 +81,9 @@ class AtomicImage(SafeSaving, Signal2D):
             ``metadata.Acquisition_instrument.TEM.acquisition_mode``.
         add : int, optional
             Frames of a time series that are summed before they are read. By default as few as it
-            takes to see the columns; ``metadata.Stereo.Columns.frames_added`` records it. Noisy
-            frames in phase contrast are all kept, as a film whose columns are found in its mean.
+            takes to see the columns; ``metadata.Stereo.Columns.frames_added`` records it. Frames
+            in phase contrast are all kept, as a film whose columns are found in its mean. Blank
+            and unfinished frames are not used, with a warning.
         show_progressbar : bool, optional
             By default as in HyperSpy's preferences.
         spacing : float, optional
@@ -116,7 +119,12 @@ class AtomicImage(SafeSaving, Signal2D):
         check_size(self.data.shape, "detect_columns")
         spacing = self._checked_spacing(spacing, pixel)
         series = self._without_nan_border()
-        first = frame_of(series, 0)
+        film_mean, show = None, _checks.wanted(show_progressbar)
+        n_frames = max(series.axes_manager.navigation_size, 1)
+        survey = FrameSurvey(np.ones(1, bool))
+        if n_frames > 1:
+            survey = survey_frames(_read_frames(series, show), is_bright_field=False)
+        first = frame_of(series, int(survey.is_whole.argmax()))
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
         _checks.has_contrast(first, "The image")
         mode = self._mode(first, pixel) if mode == "auto" else mode
@@ -124,13 +132,15 @@ class AtomicImage(SafeSaving, Signal2D):
             raise ValueError(
                 "spacing= is for dark-field images: leave it out, or say mode='HAADF'."
             )
-        film_mean, show = None, _checks.wanted(show_progressbar)
+        if n_frames > 1 and mode == "HRTEM":
+            survey = survey_frames(_read_frames(series, show), is_bright_field=True)
+        _warn_of_frames(survey)
         if add is None:
             add = self._frames_to_add(first, pixel, mode, spacing)
-            if add > 1 and mode == "HRTEM":
-                film_mean = series._mean_if_still(pixel, add, show)
+            if mode == "HRTEM" and survey.is_whole.sum() > 1:
+                film_mean = series._mean_if_still(survey, pixel, add, show)
                 add = add if film_mean is None else 1
-        summed = series._summed(add)
+        summed, is_read = series._summed(add, survey.is_whole)
         result: ColumnMap = (LazyColumnMap if summed._lazy else ColumnMap)(
             summed.data, axes=list(summed.axes_manager.as_dictionary().values())
         )
@@ -139,15 +149,23 @@ class AtomicImage(SafeSaving, Signal2D):
         result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
         if film_mean is not None:
             found = [find_by_network(film_mean, pixel)[0]] * result.axes_manager.navigation_size
-        elif mode == "HAADF":
-            found = [find_by_fit(image, pixel, spacing) for image in _read_frames(result, show)]
+            shown, in_shown = film_mean, found[0]
         else:
-            found = [find_by_network(image, pixel)[0] for image in _read_frames(result, show)]
+            read = [
+                find_by_fit(image, pixel, spacing)
+                if mode == "HAADF"
+                else find_by_network(image, pixel)[0]
+                for image in compress(_read_frames(result, show), is_read)
+            ]
+            shown, in_shown = frame_of(result, int(is_read.argmax())), read[0]
+            found = [in_shown.emptied()] * len(is_read)
+            for number, columns in zip(np.flatnonzero(is_read), read, strict=True):
+                found[number] = columns
         result._keep_columns(found, mode)
         result.metadata.set_item("Stereo.Columns.is_film", film_mean is not None)
         result.metadata.set_item("Stereo.Columns.frames_added", int(add))
         result.metadata.set_item("Stereo.version", __version__)
-        _warn(frame_of(result, 0) if film_mean is None else film_mean, found, mode, pixel)
+        _warn(shown, [in_shown, *found], mode, pixel, is_film=film_mean is not None)
         return log.recorded_in(result, "detect_columns")
 
     def regions(
@@ -242,25 +260,30 @@ class AtomicImage(SafeSaving, Signal2D):
             shortfall = READABLE_SIGNIFICANCE / _median_significance(image, pixel, spacing)
         return int(np.clip(np.ceil(shortfall**2), 1, size))
 
-    def _mean_if_still(self, pixel: float, add: int, show: bool) -> np.ndarray | None:
+    def _mean_if_still(
+        self, survey: FrameSurvey, pixel: float, add: int, show: bool
+    ) -> np.ndarray | None:
         """Return the mean of the frames, or warn and return None if the lattice moves in them."""
-        mean, is_still = pool_frames(_read_frames(self, show), pixel)
+        frames = compress(_read_frames(self, show), survey.is_whole)
+        mean, is_still = pool_frames(frames, pixel, survey.lag)
         if is_still:
             return mean
+        how = f"in sums of {add}, each by itself" if add > 1 else "one by one, and counts flicker"
         warn_user(
             "The lattice drifts, rotates or changes its contrast during this time series, so its "
-            f"frames are read in sums of {add}, each by itself. For a count in every frame, call "
+            f"frames are read {how}. To follow each count from frame to frame, call "
             "align2D() first, or take a still part with inav[...].",
             ImageQualityWarning,
         )
         return None
 
-    def _summed(self, add: int) -> Signal2D:
+    def _summed(self, add: int, is_whole: np.ndarray) -> tuple[Signal2D, np.ndarray]:
+        """Return the means of the whole frames in groups of `add`, and which groups have any."""
         size = max(self.axes_manager.navigation_size, 1)
         if not isinstance(add, int | np.integer) or not 1 <= add <= size:
             raise ValueError(f"add is the number of frames to sum, 1 to {size}; got {add!r}.")
         if add == 1:
-            return self
+            return self, is_whole
         if size % add:
             warnings.warn(
                 f"{add} frames are added at a time, and the last {size % add} of {size} are left "
@@ -268,9 +291,18 @@ class AtomicImage(SafeSaving, Signal2D):
                 RecordedWarning,
                 stacklevel=3,
             )
-        series = self.inav[: size // add * add]
-        # their mean, so that a share of the beam remains one
-        return series.rebin(scale=(add, 1, 1)) / add
+        n_used = size // add * add
+        in_groups = is_whole[:n_used].reshape(-1, add)
+        # Their mean, so that a fraction of the beam remains one.
+        weights = (in_groups / np.maximum(in_groups.sum(axis=1, keepdims=True), 1))[..., None, None]
+        means = (self.data[:n_used].reshape(-1, add, *self.data.shape[1:]) * weights).sum(axis=1)
+        time, *axes = self.axes_manager.as_dictionary().values()
+        times = self.axes_manager.navigation_axes[0].axis[:n_used].reshape(-1, add).mean(axis=1)
+        if "scale" in time:
+            time |= {"size": len(times), "scale": add * time["scale"], "offset": times[0]}
+        else:
+            time = {"axis": times, "name": time["name"], "units": time["units"], "navigate": True}
+        return type(self)(means, axes=[time, *axes]), np.asarray(in_groups.any(axis=1))
 
 
 class LazyAtomicImage(LazySignal2D, AtomicImage):
@@ -287,6 +319,23 @@ def _read_frames(series: Signal2D, show: bool) -> Iterator[np.ndarray]:
         yield image
 
 
+def _warn_of_frames(survey: FrameSurvey) -> None:
+    if len(broken := np.flatnonzero(~survey.is_whole)):
+        warn_user(
+            f"These frames are blank or unfinished, and are not used: frame "
+            f"{', '.join(map(str, broken))}. In an HRTEM film, their counts follow from those of "
+            "the other frames.",
+            ImageQualityWarning,
+        )
+    if survey.lag > 1:
+        warn_user(
+            f"The frames are not independent: {survey.redundancy:.1f} of them share the noise of "
+            "one, as repeated or averaged frames do. The changes in an HRTEM film allow for that, "
+            "but their times are less sharp. If you can, give the frames as they were recorded.",
+            ImageQualityWarning,
+        )
+
+
 def _median_significance(image: np.ndarray, pixel: float, spacing: float | None) -> float:
     """Return cross-section over error of the median column of a dark-field frame."""
     invisible = 1.0
@@ -298,7 +347,9 @@ def _median_significance(image: np.ndarray, pixel: float, spacing: float | None)
     return max(float(np.median(ratios)), invisible) if len(found) else invisible
 
 
-def _warn(image: np.ndarray, found: list[FoundColumns], mode: str, pixel: float) -> None:
+def _warn(
+    image: np.ndarray, found: list[FoundColumns], mode: str, pixel: float, is_film: bool
+) -> None:
     """Warn of what makes columns or their counts wrong."""
     if not any(len(each) for each in found):
         warnings.warn(
@@ -331,7 +382,7 @@ def _warn(image: np.ndarray, found: list[FoundColumns], mode: str, pixel: float)
                 ImageQualityWarning,
                 stacklevel=3,
             )
-        elif ratio > 1.5 * CLEAREST:
+        elif ratio > 1.5 * CLEAREST and not is_film:  # whose mean is clear by its many frames
             warnings.warn(
                 f"the signal-to-noise ratio is {ratio:.3g} in a pixel of 0.25 Angstrom, a higher "
                 f"dose than the U-Net was trained on (up to {CLEAREST:g}): check the result with "

@@ -5,9 +5,11 @@ import pytest
 from scipy.spatial import cKDTree
 
 import hyperspy_stereo
+from hyperspy_stereo import ImageQualityWarning
 from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.datasets import example_atoms
+from hyperspy_stereo.image.noise.film_frames import survey_frames
 
 
 def follow(counts, sigma, seed=0):
@@ -80,3 +82,42 @@ def test_a_lazy_film_shows_which_columns_lose_atoms(tmp_path):
     counted.save(tmp_path / "film.hspy")
     reopened = hyperspy_stereo.load(tmp_path / "film.hspy")
     assert reopened.counts_over_time().equals(counted.counts_over_time())
+
+
+def test_blank_unfinished_and_repeated_frames_are_recognised():
+    frames = np.random.default_rng(0).poisson(4.0, (12, 64, 64)).astype(float)
+    survey = survey_frames(frames, is_bright_field=True)
+    assert survey.is_whole.all() and (survey.lag, survey.redundancy) == (1, 1)
+    repeated = survey_frames(frames.repeat(3, axis=0), is_bright_field=True)
+    assert repeated.lag == 3 and repeated.redundancy == pytest.approx(3, abs=0.3)
+    frames[0] = frames[4, 56:] = frames[7, :16, :16] = 0
+    assert np.flatnonzero(~survey_frames(frames, True).is_whole).tolist() == [0, 4, 7]
+
+
+def test_a_frame_without_a_measurement_takes_the_counts_around_it():
+    deviations = np.array([[0.5], [np.nan], [0.5], [-0.5], [-0.5], [-0.5]])
+    histories = follow_counts(np.array([[0, 0, 0.5, 0.5, 0]]), deviations, np.array([0.1]))
+    assert histories.atoms.ravel().tolist() == [3, 3, 3, 2, 2, 2]
+
+
+@pytest.mark.slow
+def test_a_clear_film_with_a_blank_first_frame_is_still_a_film():
+    film, truth = example_atoms("HRTEM", dose=1000, frames=8, losses=5)
+    film.data[0] = 0
+    with pytest.warns(ImageQualityWarning, match="not used: frame 0"):
+        columns = film.detect_columns()
+    table = columns.count_atoms("CeO2").columns
+    assert table.frame.nunique() == 8
+    assert 4 <= np.sum(table.query("frame == 0").change_probability > 0.7) <= truth.lost.gt(0).sum()
+
+
+@pytest.mark.slow
+def test_sums_of_frames_keep_uneven_times_and_skip_a_blank_one():
+    film, _ = example_atoms("HAADF", frames=4)
+    film.axes_manager.navigation_axes[0].convert_to_non_uniform_axis()
+    film.axes_manager.navigation_axes[0].axis = np.array([0.0, 1, 4, 10])
+    film.data[1] = 0
+    with pytest.warns(ImageQualityWarning, match="frame 1"):
+        columns = film.detect_columns(add=2)
+    assert columns.axes_manager.navigation_axes[0].axis.tolist() == [0.5, 7]
+    assert columns.data[0].mean() == pytest.approx(columns.data[1].mean(), rel=0.02)

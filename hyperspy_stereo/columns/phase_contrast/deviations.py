@@ -8,18 +8,22 @@ import numpy as np
 from scipy import sparse, stats
 
 from hyperspy_stereo.columns.wave_fit import SolvedWave
+from hyperspy_stereo.image.noise.film_frames import FrameSurvey
 
 #: Standard deviation that bounds the deviation of a column which the image hardly shows, atoms.
 MAX_SIGMA_ATOMS = 20.0
+#: Error of a linear estimate at any dose, mostly from neighbours that change, atoms.
+MODEL_SIGMA_ATOMS = 0.15
 
 
 def measure_deviations(
-    solved: SolvedWave, frames: Iterable[np.ndarray]
+    solved: SolvedWave, frames: Iterable[np.ndarray], survey: FrameSurvey
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return deviations (frames, columns) in atoms, and their standard deviations (columns,).
 
     `solved` is the fit of the mean of the frames. A deviation is a linear estimate from the
     difference between a frame and that mean, in which a support and errors of the model cancel.
+    The `frames` are those that the `survey` calls whole; the deviations of the others are NaN.
     """
     fit, values = solved.fit, solved.solutions[0]
     image = fit.image(values)
@@ -37,6 +41,9 @@ def measure_deviations(
     deviations = (differences @ covariance)[:, : fit.counted]
     sigma = np.sqrt(covariance.diagonal()[: fit.counted])
     # Few columns change between two frames, so the steps measure the noise, whatever the camera.
-    steps = np.diff(deviations, axis=0) / (np.sqrt(2) * sigma)
+    steps = (deviations[survey.lag :] - deviations[: -survey.lag]) / (np.sqrt(2) * sigma)
     noise_factor = stats.median_abs_deviation(steps, axis=None, scale="normal")
-    return deviations, sigma * max(noise_factor, 0.1)
+    sigma = np.hypot(sigma * max(noise_factor, 0.1), MODEL_SIGMA_ATOMS)
+    of_all_frames = np.full((len(survey.is_whole), fit.counted), np.nan)
+    of_all_frames[survey.is_whole] = deviations
+    return of_all_frames, sigma * np.sqrt(survey.redundancy)

@@ -44,7 +44,7 @@ def follow_counts(
     mean_probability : (columns, most + 1) array
         Probability of each number of atoms, from the mean of the frames.
     deviations : (frames, columns) array
-        Measured differences from that mean, in atoms.
+        Measured differences from that mean, in atoms; NaN in a frame that tells nothing.
     sigma : (columns,) array
         Their standard deviations.
 
@@ -100,7 +100,7 @@ class _Chain:
         means = means[(means >= 0) & (means <= counts[-1])]
         self.log_prior = _interpolate_log(mean_probability, means)
         residuals = deviations[:, None, None] - (counts - means[:, None])
-        self.likelihood = np.exp(-((residuals / sigma) ** 2) / 2) + TINY
+        self.likelihood = np.exp(-(np.nan_to_num(residuals / sigma) ** 2) / 2) + TINY
 
     def filter(self, transition: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Return probabilities of counts given earlier frames, and the log-weight of each mean."""

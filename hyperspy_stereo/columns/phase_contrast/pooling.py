@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable
 
 import numpy as np
@@ -15,23 +16,28 @@ MIN_SHARED_FRACTION = 0.7
 MIN_SIGNIFICANCE = 3.0
 
 
-def pool_frames(frames: Iterable[np.ndarray], pixel: float) -> tuple[np.ndarray, bool]:
+def pool_frames(
+    frames: Iterable[np.ndarray], pixel: float, lag: int = 1
+) -> tuple[np.ndarray, bool]:
     """Return the mean of two or more frames, and whether they show one lattice in one place.
 
-    The frames are read once, and not kept. `pixel` is in Angstrom.
+    The frames are read once, and not kept. `pixel` is in Angstrom. Frames that are `lag` apart
+    have independent noise.
     """
-    total = fringe_total = previous = np.zeros(())
+    total = fringe_total = np.zeros(())
+    earlier: deque[np.ndarray] = deque([total], maxlen=lag)
     with_previous, with_earlier = [], []
     for frame in frames:
         image = np.asarray(frame, float)
         fine, coarse = (ndi.gaussian_filter(image, each / pixel) for each in FRINGE_SIGMAS_ANGSTROM)
         fringes = (fine - coarse) / max(abs(image.mean()), 1e-30)
         # The noise of different frames drops out of their products.
-        with_previous.append(np.sum(fringes * previous))
+        with_previous.append(np.sum(fringes * earlier[0]))
         with_earlier.append(np.sum(fringes * fringe_total))
-        total, fringe_total, previous = total + image, fringe_total + fringes, fringes
+        total, fringe_total = total + image, fringe_total + fringes
+        earlier.append(fringes)
 
-    n_frames, neighbours = len(with_previous), np.array(with_previous[1:])
+    n_frames, neighbours = len(with_previous), np.array(with_previous[lag:])
     all_pairs = np.sum(with_earlier) / (n_frames * (n_frames - 1) / 2)
     standard_error = neighbours.std() / np.sqrt(len(neighbours))
     least = MIN_SHARED_FRACTION * (neighbours.mean() - MIN_SIGNIFICANCE * standard_error)

@@ -23,6 +23,7 @@ from hyperspy_stereo.columns.phase_contrast.deviations import measure_deviations
 from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
+from hyperspy_stereo.image.noise.film_frames import survey_frames
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
 
 if TYPE_CHECKING:
@@ -74,15 +75,18 @@ def count_film(
     """Fit the mean of all frames once, and follow each column's count through them."""
     frames = table.drop_duplicates("frame")[["frame", "time"]]
     detected = table.drop_duplicates("column").assign(frame=0)
+    survey = survey_frames(map(image_of, frames["frame"]), is_bright_field=True)
+    whole = frames["frame"][survey.is_whole]
     total = np.zeros(())
-    for frame in frames["frame"]:
+    for frame in whole:
         total = total + image_of(frame)
     solved, fit = _fit_image(total, "the film", detected, pixel, corner, crystal, optics, show)
     if len(fit.overlooked):
         detected = editing.with_columns(detected, fit.overlooked + corner, 0, 0.0)
 
-    numbers = tqdm(frames["frame"], desc="Frames compared", delay=2.0, disable=not show)
-    histories = follow_counts(fit.probability, *measure_deviations(solved, map(image_of, numbers)))
+    numbers = tqdm(whole, desc="Frames compared", delay=2.0, disable=not show)
+    deviations, sigma = measure_deviations(solved, map(image_of, numbers), survey)
+    histories = follow_counts(fit.probability, deviations, sigma)
     probability = histories.probability.reshape(-1, fit.probability.shape[1])
     x, y = np.tile(fit.places + corner, (len(frames), 1)).T
     counted = summarise_counts(probability, crystal, histories.atoms.ravel()) | {

@@ -1,0 +1,106 @@
+"""Which frames of a film are blank or unfinished, and whether frames share their noise."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from itertools import takewhile
+from typing import NamedTuple
+
+import numpy as np
+from scipy import fft
+
+MIN_BRIGHTNESS = 0.3  # of a frame or a tile, over its median in time
+N_TILES = 8  # along each side
+MIN_LOST_FRACTION = 0.03  # of the rows or columns, that an unfinished frame has without any signal
+NOISE_SIDE_PX = 128  # of the part in which the noise of two frames is compared
+MIN_NOISE_FREQUENCY = 0.38  # cycles per px along both axes; a specimen has no detail so fine
+MIN_LAGS, MAX_LAG = 3, 12  # frames
+FREQUENCIES_PER_SAMPLE = 8  # that are not independent, by the window and by symmetry
+MIN_SIGMAS = 4.0  # of the correlation of neighbouring frames
+MIN_CORRELATION = 0.1  # of the noise of two frames that are not independent
+
+
+class FrameSurvey(NamedTuple):
+    """The state of the frames of a film.
+
+    Attributes
+    ----------
+    is_whole : (frames,) bool ndarray
+        False for a frame that is blank or unfinished.
+    lag : int
+        Distance from which the noise of two frames is independent.
+    redundancy : float
+        Number of frames that tell as much as one independent frame.
+    """
+
+    is_whole: np.ndarray
+    lag: int = 1
+    redundancy: float = 1.0
+
+
+def survey_frames(frames: Iterable[np.ndarray], is_bright_field: bool) -> FrameSurvey:
+    """Survey frames, which are read once and not kept.
+
+    Only in a bright field does a dark part of a frame mean that it lacks its electrons.
+    """
+    tiles, n_constant, differences = [], [], []
+    earlier: deque[np.ndarray] = deque(maxlen=MAX_LAG)
+    for frame in frames:
+        tiles.append(_average_tiles(frame))
+        n_constant.append([np.count_nonzero(np.ptp(frame, axis=axis) == 0) for axis in (1, 0)])
+        noise = _sample_noise(frame)
+        of_lags = [np.sum(np.abs(noise - other) ** 2) for other in earlier]
+        differences.append(np.pad(of_lags, (0, MAX_LAG - len(of_lags)), constant_values=np.nan))
+        earlier.appendleft(noise)
+
+    usual = np.median(n_constant, axis=0)
+    limits = usual + 3 * np.sqrt(usual) + MIN_LOST_FRACTION * np.array(frame.shape)
+    is_whole = (n_constant <= limits).all(axis=1)
+    levels = np.array(tiles) if is_bright_field else np.mean(tiles, axis=1, keepdims=True)
+    medians = np.median(levels, axis=0)
+    is_lit = medians > MIN_BRIGHTNESS * np.abs(levels).mean()
+    is_whole &= (levels >= MIN_BRIGHTNESS * medians)[:, is_lit].all(axis=1)
+    if not is_whole.any():  # then no frame is the odd one
+        is_whole[:] = True
+    redundancy = _measure_redundancy(np.array(differences), is_whole, max(len(noise), 1))
+    return FrameSurvey(is_whole, *redundancy)
+
+
+def _average_tiles(frame: np.ndarray) -> np.ndarray:
+    strips = np.array_split(frame, min(N_TILES, len(frame)))
+    n_columns = min(N_TILES, frame.shape[1])
+    return np.array(
+        [tile.mean() for strip in strips for tile in np.array_split(strip, n_columns, 1)]
+    )
+
+
+def _sample_noise(frame: np.ndarray) -> np.ndarray:
+    """Return the finest spatial frequencies of the middle of a frame."""
+    top, left = (max(size - NOISE_SIDE_PX, 0) // 2 for size in frame.shape)
+    part = frame[top : top + NOISE_SIDE_PX, left : left + NOISE_SIDE_PX].astype(np.float32)
+    window = np.outer(*(np.hanning(size + 2)[1:-1] for size in part.shape))
+    rows, columns = (np.abs(fft.fftfreq(size)) > MIN_NOISE_FREQUENCY for size in part.shape)
+    return np.asarray(fft.fft2((part - part.mean()) * window)[np.ix_(rows, columns)]).ravel()
+
+
+def _measure_redundancy(
+    differences: np.ndarray, is_whole: np.ndarray, n_frequencies: int
+) -> tuple[int, float]:
+    """Return lag and redundancy from the squared differences (frames, lags) to earlier frames."""
+    by_lag = [
+        differences[lag:, lag - 1][is_whole[lag:] & is_whole[:-lag]]
+        for lag in range(1, min(MAX_LAG, len(is_whole) - 1) + 1)
+    ]
+    by_lag = list(takewhile(len, by_lag))
+    if len(by_lag) < MIN_LAGS:
+        return 1, 1.0
+    plateau = np.concatenate(by_lag[len(by_lag) // 2 :]).mean()
+    if not plateau > 0:
+        return 1, 1.0
+    correlations = 1 - np.array([each.mean() for each in by_lag]) / plateau
+    error = np.sqrt(FREQUENCIES_PER_SAMPLE / (n_frequencies * len(by_lag[0])))
+    if correlations[0] < MIN_SIGMAS * error:
+        return 1, 1.0
+    lag = 1 + int(np.argmax(correlations < MIN_CORRELATION))
+    return lag, float(1 + 2 * correlations[: lag - 1].sum())
