@@ -66,3 +66,13 @@ def test_the_live_time_is_that_of_all_positions():
     image.metadata.set_item(name, 0.01)
     spectra = ParticleCloud([[8, 8, 0], [20, 20, 0]], [2.0, 5.0]).spectra(image)
     np.testing.assert_allclose(spectra.data[:, 0] / spectra.metadata.get_item(name), 100)
+
+
+def test_the_spectrum_of_a_rod_is_summed_within_its_outline():
+    y, x = np.indices((80, 80)) - 40
+    along, across = (x + y) / np.sqrt(2), (y - x) / np.sqrt(2)
+    is_rod = (np.abs(along) < 25) & (np.abs(across) < 5)
+    outline = [is_rod.sum(), 4 * along[is_rod].std(), 4 * across[is_rod].std(), 45, 0.4]
+    cloud = ParticleCloud([[40, 40, 0]], radius=[12.6], outline=[outline])
+    inside, outside = cloud.spectra(Signal1D(np.dstack([is_rod, ~is_rod]))).data[0]
+    assert inside > 0.93 * is_rod.sum() and outside < 0.07 * is_rod.sum()

@@ -463,6 +463,9 @@ class ParticleCloud(Calibrated, WithProvenance):
     def spectra(self, spectrum_image: Any) -> Any:
         """The summed spectrum of each particle, from a spectrum image of the same area.
 
+        An outlined particle is summed within the rounded rectangle or the ellipse that has its
+        area, length, width and orientation, and any other within its radius.
+
         Parameters
         ----------
         spectrum_image : HyperSpy signal
@@ -490,7 +493,11 @@ class ParticleCloud(Calibrated, WithProvenance):
         """
         to_field = as_affine(self.info.get("to_field"))
         centres = self.pixel_size * apply_affine(to_field, self.points[:, :2] / self.pixel_size)
-        return particle_spectra(centres, self.radius, self.units, spectrum_image)
+        outlines = self.outline.copy()
+        angles = np.radians(outlines[:, OUTLINE.index("orientation")])
+        x, y = to_field[:2, :2] @ [np.cos(angles), np.sin(angles)]
+        outlines[:, OUTLINE.index("orientation")] = np.degrees(np.arctan2(y, x))
+        return particle_spectra(centres, self.radius, self.units, spectrum_image, outlines)
 
     # Output ------------------------------------------------------------------------------------
 
