@@ -90,7 +90,7 @@ SUBJECTS = {
         "artefacts",
         "artefacts-training",
     ],
-    "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
+    "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing", "linking"],
     "columns": [
         "accuracy",
         "recorded",
@@ -101,6 +101,8 @@ SUBJECTS = {
         "interstitials",
         "shapes",
         "platinum",
+        "convergence",
+        "against-abtem",
     ],
     "loops": [],
     "topology": [],

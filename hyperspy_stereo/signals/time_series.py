@@ -6,11 +6,13 @@ import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 from hyperspy.signals import BaseSignal
 from tqdm import tqdm
 
 from hyperspy_stereo.files.pictures import has_channels
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.image.noise.film_frames import survey_frames
+from hyperspy_stereo.records.warning_classes import ImageQualityWarning, RecordedWarning, warn_user
 from hyperspy_stereo.runtime.cluster import active_client, as_finished
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.view_stack import ViewStack
@@ -140,10 +142,12 @@ class MapSeries:
         **settings
             Of ``reconstruct()`` of a single map.
         """
+        self._warn_of_frames()
         return self._for_each_frame(lambda maps: maps.reconstruct(**settings), show_progressbar)
 
     def measure(self, show_progressbar: bool | None = None, **settings: Any) -> TimeSeries:
         """Detect all frames and measure them in the plane; arguments as in :meth:`reconstruct`."""
+        self._warn_of_frames()
         return self._for_each_frame(lambda maps: maps.measure(**settings), show_progressbar)
 
     def topology_score(
@@ -154,6 +158,26 @@ class MapSeries:
 
         return score_series(self, tolerance, show_progressbar)
 
+    def _warn_of_frames(self) -> None:
+        """Name broken and repeated frames of a film in memory; a lazy one is read only once."""
+        if self._views._lazy:
+            return
+        of_views = np.moveaxis(self._views.data, 1, 0)
+        surveys = [survey_frames(frames, is_bright_field=False) for frames in of_views]
+        if len(broken := np.flatnonzero(~np.all([each.is_whole for each in surveys], axis=0))):
+            warn_user(
+                f"These frames are blank, dark or unfinished: frame {', '.join(map(str, broken))}. "
+                "What they lack is missing from their results; link() steps over `gap` frames.",
+                ImageQualityWarning,
+            )
+        if (redundancy := min(each.redundancy for each in surveys)) > 1:
+            warn_user(
+                f"The frames are not independent: {redundancy:.1f} of them share the noise of one, "
+                "as repeated or averaged frames do. Speeds between neighbouring frames are then "
+                f"wrong: take the recorded frames, as by inav[:, ::{surveys[0].lag}].",
+                ImageQualityWarning,
+            )
+
     def _for_each_frame(
         self, step: Callable[[Any], Any], show_progressbar: bool | None
     ) -> TimeSeries:
@@ -162,7 +186,7 @@ class MapSeries:
             self._views, lambda views: step(_detected(detect, views)), show_progressbar
         )
 
-    def link(self, reach: float | None = None, gap: int = 1) -> pd.DataFrame:
+    def link(self, reach: float | None = None, gap: int = 1, *, drift: bool = True) -> pd.DataFrame:
         """Follow what the frames show, with one view in the plane: see `TimeSeries.link`."""
         results = self.measure() if self._views.n_views == 1 else self.reconstruct()
-        return results.link(reach, gap)
+        return results.link(reach, gap, drift=drift)

@@ -6,12 +6,13 @@ from collections.abc import Sequence
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.optimize import linear_sum_assignment
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly, point_lengths
+from hyperspy_stereo.tracking.assignment import choose_links
 
 SAMPLING_PX = 0.5
+MAX_STRIDE_PX = 100
 CLOSED_PX = 2.0  # between the ends of a loop
 
 
@@ -50,12 +51,9 @@ def link_lines(
         found, area = np.full(len(lines), -1), np.full(len(lines), np.nan)
         alive = [k for k in range(len(last)) if frame - seen[k] <= gap + 1]
         if alive and len(lines):
-            distance = np.array([[_distance(last[k], line) for line in lines] for k in alive])
-            links = linear_sum_assignment(np.minimum(distance, reach))
-            for row, column in zip(*links, strict=True):
-                if distance[row, column] < reach:
-                    found[column] = alive[row]
-                    area[column] = swept_area(last[alive[row]], lines[column])
+            for row, column in _find_links([last[k] for k in alive], lines, reach):
+                found[column] = alive[row]
+                area[column] = swept_area(last[alive[row]], lines[column])
         for k, line in enumerate(lines):
             if found[k] < 0:
                 found[k] = len(last)
@@ -67,10 +65,24 @@ def link_lines(
     return numbers, swept
 
 
-def _distance(one: NDArray, other: NDArray) -> float:
+def _find_links(old: Sequence[NDArray], new: Sequence[NDArray], reach: float) -> NDArray:
+    """Return the indices (n, 2) of the old and the new lines that are the same."""
+    before, after = ([cKDTree(evenly(line[:, :2], 1.0)) for line in side] for side in (old, new))
+    # Lines within the reach on average have two points within it, and so two of these samples.
+    stride = int(np.clip(reach / 2, 1, MAX_STRIDE_PX))
+    samples = [[tree.data[::stride] for tree in side] for side in (before, after)]
+    owners = [np.repeat(np.arange(len(side)), list(map(len, side))) for side in samples]
+    first, second = (cKDTree(np.vstack(side)) for side in samples)
+    near = first.sparse_distance_matrix(second, reach + 2 * stride, output_type="ndarray")
+    pairs = np.unique(np.column_stack([owners[0][near["i"]], owners[1][near["j"]]]), axis=0)
+    distances = np.array([_distance(before[row], after[column]) for row, column in pairs])
+    return pairs[choose_links(pairs[:, 0], pairs[:, 1], distances, reach)]
+
+
+def _distance(one: cKDTree, other: cKDTree) -> float:
     """Mean distance in the image of the shorter line from the longer one: a part is found again."""
-    short, long = sorted((evenly(one[:, :2], 1.0), evenly(other[:, :2], 1.0)), key=len)
-    return float(cKDTree(long).query(short)[0].mean())
+    short, long = sorted((one, other), key=lambda tree: tree.n)
+    return float(long.query(short.data)[0].mean())
 
 
 def swept_area(before: NDArray, after: NDArray) -> float:

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.optimize import linear_sum_assignment
 from scipy.spatial import cKDTree
-from scipy.spatial.distance import cdist
+
+from hyperspy_stereo.tracking.assignment import choose_links
 
 MIN_POINTS_FOR_JUMP = 4  # that must share a step
 MAX_VOTES = 50_000  # pairs of points that are compared to find it
@@ -111,9 +111,11 @@ def _pairs(
     weight = usual / np.sqrt(
         usual**2 + np.median(old_error, axis=0) ** 2 + np.median(new_error, axis=0) ** 2
     )
-    distance = cdist(old * weight, new * weight)
+    near = cKDTree(old * weight).sparse_distance_matrix(
+        cKDTree(new * weight), reach, output_type="ndarray"
+    )
     # leaving a point unlinked costs as much as the longest step
-    cost = np.minimum(distance, reach) ** 2
-    rows, columns = linear_sum_assignment(cost)
-    linked = distance[rows, columns] < reach
-    return rows[linked], columns[linked], float(cost[rows, columns].sum())
+    links = near[choose_links(near["i"], near["j"], near["v"] ** 2, reach**2)]
+    n_unlinked = min(len(old), len(new)) - len(links)
+    cost = np.sum(links["v"] ** 2) + (n_unlinked * reach**2 if n_unlinked else 0.0)
+    return links["i"], links["j"], float(cost)

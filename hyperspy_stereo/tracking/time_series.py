@@ -9,8 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.records.warning_classes import AlignmentWarning, warn_user
+
 if TYPE_CHECKING:
     import pandas as pd
+
+DRIFTS = "drift_x", "drift_y", "drift_z"
 
 
 class TimeSeries(Sequence[Any]):
@@ -54,10 +58,12 @@ class TimeSeries(Sequence[Any]):
         kind = type(self.results[0]).__name__ if self.results else "result"
         return f"<TimeSeries of {len(self)} frames, a {kind} each>"
 
-    def link(self, reach: float | None = None, gap: int = 1) -> pd.DataFrame:
+    def link(self, reach: float | None = None, gap: int = 1, *, drift: bool = True) -> pd.DataFrame:
         """Follow particles or lines from frame to frame.
 
         The common movement of particles (drift of the specimen, change of focus) is removed first.
+        So is that of lines, if most of them rest in the specimen, and these are three or more that
+        are not parallel. The columns `drift_x`, `drift_y` and `drift_z` say what was removed.
 
         Parameters
         ----------
@@ -66,6 +72,8 @@ class TimeSeries(Sequence[Any]):
             median distance between neighbouring particles, or 20 px for lines.
         gap : int
             Frames in which one may be missing.
+        drift : bool
+            With False, the common movement of lines is not removed, as for a gliding pile-up.
 
         Returns
         -------
@@ -95,7 +103,11 @@ class TimeSeries(Sequence[Any]):
                 "Lines are linked in space, which takes two views of each frame. Of a time series "
                 "of one view, measure() gives length and density frame by frame."
             )
-        columns = (self._particles if particles else self._lines)(reach, gap)
+        if particles and not drift:
+            raise ValueError(
+                "drift=False is for lines. For particles, add drift_x to x, and so on."
+            )
+        columns = self._particles(reach, gap) if particles else self._lines(reach, gap, drift)
         name = "particle" if particles else "line"
         table = pd.concat(map(pd.DataFrame, columns))
         table = table.sort_values([name, "frame"], ignore_index=True)
@@ -117,7 +129,7 @@ class TimeSeries(Sequence[Any]):
         points, sigmas = [c.points for c in self.results], [c.sigma for c in self.results]
         numbers, drift = link_points(points, sigmas, reach, gap)
         for frame, cloud in enumerate(self.results):
-            drifts = dict(zip(("drift_x", "drift_y", "drift_z"), drift[frame], strict=True))
+            drifts = dict(zip(DRIFTS, drift[frame], strict=True))
             names = ("x", "y", "z", "sigma_x", "sigma_y", "sigma_z", "radius")
             values = (*(cloud.points - drift[frame]).T, *cloud.sigma.T, cloud.radius)
             yield {
@@ -129,12 +141,26 @@ class TimeSeries(Sequence[Any]):
                 **drifts,
             }
 
-    def _lines(self, reach: float | None, gap: int) -> Iterator[dict[str, Any]]:
+    def _lines(self, reach: float | None, gap: int, has_drift: bool) -> Iterator[dict[str, Any]]:
         """Columns of the table of each frame."""
+        from hyperspy_stereo.tracking.line_drift import measure_line_drift
         from hyperspy_stereo.tracking.lines import link_lines, swept_ribbon
 
         pixel = self.results[0].pixel_size
         lines = [[line / pixel for line in network.lines] for network in self.results]
+        drift, is_sure = (
+            measure_line_drift(lines) if has_drift else (np.zeros((len(lines), 3)), True)
+        )
+        if not is_sure:
+            warn_user(
+                "The lines move together and are nearly parallel, so that drift cannot be told "
+                "from glide. `drift_x` and `drift_y` say what was removed; link(drift=False) "
+                "removes nothing. To be sure, align the frames on other features first.",
+                AlignmentWarning,
+            )
+        lines = [
+            [line - shift for line in frame] for frame, shift in zip(lines, drift, strict=True)
+        ]
         in_image = [[line[:, :2] for line in frame] for frame in lines]
         numbers, projected = link_lines(in_image, 20.0 if reach is None else reach / pixel, gap)
         last_seen: dict[int, np.ndarray] = {}
@@ -153,6 +179,7 @@ class TimeSeries(Sequence[Any]):
                 "swept": area * pixel**2,
                 "swept_in_image": projected[frame] * pixel**2,
                 "moved": area / np.where(length > 0, length, np.nan) * pixel,
+                **dict(zip(DRIFTS, pixel * drift[frame], strict=True)),
             }
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.3, link: bool = True) -> Path:

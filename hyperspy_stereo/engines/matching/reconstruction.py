@@ -67,7 +67,8 @@ def reconstruct_lines(
     # Series of dozens of tilts would take long, and much memory.
     is_series = views.seen.kind == "tilt" and len(views.lines) > 2
     is_fitted = refine == "joint" or (refine == "auto" and not is_series and tracer is None)
-    if views.images is not None and is_fitted:
+    is_blank = network.n_lines == 0 and not (views.lines > views.threshold).any()
+    if views.images is not None and is_fitted and not is_blank:
         network = _fit(network, views, views.images, show_progressbar)
     network = with_tilt_errors(network, *views.displaced)
     network.source_images = _source_images(views, sets[0])
