@@ -42,10 +42,52 @@ def test_a_full_cache_only_warns(folder, monkeypatch):
         assert kernel(2) == 4
 
 
+def test_old_code_is_not_run_after_a_failed_save(folder, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.ENOSPC, "No space left for new code")
+
+    def reopen_after_a_change():
+        kernel = compiled()(double)
+        kernel._cache._cache_file._source_stamp = "changed"
+        return kernel
+
+    compiled()(double)(1)
+    changed = reopen_after_a_change()
+    monkeypatch.setattr(changed._cache._cache_file, "_save_data", refuse)
+    with pytest.warns(RuntimeWarning, match="new code"):
+        changed(1)
+    later = reopen_after_a_change()
+    assert later(1) == 2 and not later.stats.cache_hits
+
+
+def test_the_cache_of_other_libraries_is_guarded_only_within_a_block(monkeypatch):
+    original = numba.core.caching.Cache.save_overload
+    assert not hasattr(original, "__wrapped__")
+    with kernel_cache.guard_libraries():
+        assert numba.core.caching.Cache.save_overload is not original
+    monkeypatch.setenv(kernel_cache.GUARD_LIBRARIES, "0")
+    with kernel_cache.guard_libraries():
+        assert numba.core.caching.Cache.save_overload is original
+
+
+@pytest.mark.parametrize(("switch", "program"), [("0", sys.executable), ("1", "Microscope.exe")])
+def test_no_process_starts_against_the_switch_or_in_an_embedded_python(
+    folder, monkeypatch, switch, program
+):
+    monkeypatch.setenv(kernel_cache.PRECOMPILE, switch)
+    monkeypatch.setattr(sys, "executable", program)
+    monkeypatch.setattr(kernel_cache, "_count_cores", lambda: 2)
+    monkeypatch.setattr(kernel_cache, "_compilers", [])
+    monkeypatch.setattr(subprocess, "Popen", lambda *_, **__: pytest.fail("A process started."))
+    kernel_cache.fill_in_background("filler", compiled()(double))
+    assert kernel_cache._compilers == []
+
+
 def test_an_empty_cache_is_filled_by_another_process(folder, monkeypatch):
     (folder / "filler.py").write_text(f"open({str(folder / 'has_run')!r}, 'w').close()")
     monkeypatch.setenv("PYTHONPATH", str(folder))
     monkeypatch.setattr(kernel_cache, "_count_cores", lambda: 2)
+    monkeypatch.setattr(kernel_cache, "_compilers", [])
     kernel = compiled()(double)
     kernel_cache.fill_in_background("filler", kernel)
     kernel_cache._wait_for_compilers()

@@ -15,9 +15,7 @@ import numba
 import numpy as np
 from numba.extending import register_jitable
 
-from hyperspy_stereo.runtime.kernel_cache import tolerate_faults
-
-tolerate_faults()
+from hyperspy_stereo.runtime.kernel_cache import guard_kernel
 
 _PREFIX = "hyperspy_stereo."
 # Signs that the functions of a file can become a part of a kernel.
@@ -46,6 +44,7 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
         is_digested = bool(_read_kernel_module(function.__module__)[0])
         if is_digested and kept is not None and hasattr(kept, "_source_stamp"):
             kept._source_stamp = _digest_of_parts(function.__module__)
+        guard_kernel(kernel)
         return kernel
 
     return decorate

@@ -1,20 +1,21 @@
 """numba's cache on disk: its faults stop no job, and an empty one is filled on a free core.
 
 numba offers no hooks for either, so two methods of its cache are wrapped. A version of numba that
-has other methods is left alone.
+has other methods is left alone. Each of the two environment variables below is a switch: 0 is off.
 """
 
 from __future__ import annotations
 
 import atexit
+import glob
 import multiprocessing
 import os
 import subprocess
 import sys
 import tempfile
 import warnings
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache, wraps
 from pathlib import Path
 from typing import Any
@@ -23,20 +24,45 @@ from numba.core import caching
 
 PROBE_BYTES = 2**16  # that a cache must take before it is filled in the background
 MAX_WAIT_SECONDS = 120.0
+GUARD_LIBRARIES, PRECOMPILE = "HYPERSPY_STEREO_GUARD_LIBRARIES", "HYPERSPY_STEREO_PRECOMPILE"
 
 _compilers: list[subprocess.Popen] = []
 
 
-@cache
-def tolerate_faults() -> None:
-    """Let kernels be compiled anew if their cache is damaged, and run if it is full.
+def guard_kernel(kernel: Any) -> None:
+    """Let one kernel be compiled anew if its cache is damaged, and run if it is full."""
+    kernel_cache: Any = getattr(kernel, "_cache", None)
+    if _is_known_cache(kernel_cache):
+        kernel_cache.__class__ = _derive_guarded(kernel_cache.__class__)
 
-    This holds for the libraries too, which compile while they are imported.
-    """
+
+@contextmanager
+def guard_libraries() -> Iterator[None]:
+    """Guard all kernels within a block, which imports libraries that compile at once."""
     cache_class: Any = getattr(caching, "Cache", None)
-    if all(hasattr(cache_class, name) for name in ("load_overload", "save_overload", "flush")):
-        cache_class.load_overload = _load_or_nothing(cache_class.load_overload)
-        cache_class.save_overload = _save_if_possible(cache_class.save_overload)
+    if os.environ.get(GUARD_LIBRARIES) == "0" or not _is_known_cache(cache_class):
+        yield
+        return
+    load, save = cache_class.load_overload, cache_class.save_overload
+    cache_class.load_overload = _load_or_nothing(load)
+    cache_class.save_overload = _save_if_possible(save)
+    try:
+        yield
+    finally:
+        cache_class.load_overload, cache_class.save_overload = load, save
+
+
+def _is_known_cache(kernel_cache: Any) -> bool:
+    return all(hasattr(kernel_cache, name) for name in ("load_overload", "save_overload", "flush"))
+
+
+@cache
+def _derive_guarded(cache_class: Any) -> type:
+    methods = {
+        "load_overload": _load_or_nothing(cache_class.load_overload),
+        "save_overload": _save_if_possible(cache_class.save_overload),
+    }
+    return type(cache_class.__name__, (cache_class,), methods)
 
 
 def _load_or_nothing(load: Callable[..., Any]) -> Callable[..., Any]:
@@ -58,11 +84,27 @@ def _save_if_possible(save: Callable[..., None]) -> Callable[..., None]:
     @wraps(save)
     def save_overload(self: Any, *args: Any) -> None:
         try:
+            _delete_outdated_code(self)
             save(self, *args)
         except OSError as error:
             _warn_of_full_cache(error.strerror)
 
     return save_overload
+
+
+def _delete_outdated_code(kernel_cache: Any) -> None:
+    """Delete the files of a kernel that its index does not name.
+
+    numba writes the index first, and reuses the names of files. If the disk is full or the process
+    ends before the code is written, the new index would name the old code.
+    """
+    with suppress(AttributeError):  # a numba that keeps its files otherwise
+        files = kernel_cache._cache_file
+        current = set(files._load_index().values())
+        prefix = files._index_name.removesuffix("nbi")
+        for path in Path(kernel_cache.cache_path).glob(f"{glob.escape(prefix)}*.nbc"):
+            if path.name not in current:
+                path.unlink(missing_ok=True)
 
 
 @cache
@@ -82,7 +124,9 @@ def fill_in_background(module: str, last_kernel: Any) -> None:
     other before it looks for any kernel of this package, and ends it when it ends itself.
     """
     is_worker = multiprocessing.parent_process() is not None
-    if _count_cores() < 2 or is_worker or getattr(sys, "frozen", False):
+    if os.environ.get(PRECOMPILE) == "0" or is_worker or _compilers:
+        return
+    if _count_cores() < 2 or not _is_plain_python():
         return
     with suppress(OSError, AttributeError):  # no folder takes it, or there is no such cache
         if last_kernel._cache._cache_file._load_index():
@@ -104,6 +148,12 @@ def _wait_for_compilers(seconds: float = MAX_WAIT_SECONDS) -> None:
             compiler.wait(seconds)
         compiler.kill()  # numba replaces its files at once, so that none is left in part
         compiler.wait()
+
+
+def _is_plain_python() -> bool:
+    """Return whether ``sys.executable`` is Python, and not a program that has Python embedded."""
+    is_python = Path(sys.executable or "").name.lower().startswith("python")
+    return is_python and not getattr(sys, "frozen", False)
 
 
 def _is_ours(kernel_cache: Any) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Sequence
-from functools import partial, wraps
+from functools import cache, partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,7 +21,7 @@ from hyperspy_stereo.records.warning_classes import (
     warnings_of,
     withdraw_warnings,
 )
-from hyperspy_stereo.runtime.kernel_cache import fill_in_background
+from hyperspy_stereo.runtime.kernel_cache import fill_in_background, guard_libraries
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.scan.cleaning.camera import Camera
@@ -60,8 +60,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
-fill_in_background("hyperspy_stereo.engines.light_field.first_kernels", sum_under)
-with warnings.catch_warnings(), checks.clock("Importing pyxem"):
+with warnings.catch_warnings(), checks.clock("Importing pyxem"), guard_libraries():
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
@@ -74,6 +73,11 @@ RECONSTRUCTION_STAGES = (
     "Detecting the cores",
     "Tracing the lines",
 )
+
+
+@cache
+def _start_compiling() -> None:
+    fill_in_background("hyperspy_stereo.engines.light_field.first_kernels", sum_under)
 
 
 class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
@@ -101,6 +105,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         super().__init__(*args, **kwargs)
         self.calibration = _Calibration(self)
         scan_state.complete(self)
+        _start_compiling()
 
     def _repr_html_(self) -> str:
         return cards.show_scan(self)
