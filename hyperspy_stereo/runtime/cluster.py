@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -11,6 +12,7 @@ from typing import Any, TypeVar
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
+YOUNG_GENERATIONS = 1  # the objects of libraries are older, and slow to search
 
 # The threads of a worker share the settings of its process.
 _lock = Lock()
@@ -78,6 +80,8 @@ def as_finished(
                 yield number, function(item)
             except Exception as error:
                 yield number, error
+            # Signals have cycles of references, and a job seldom collects its garbage.
+            gc.collect(YOUNG_GENERATIONS)
         return
     from distributed import as_completed
 

@@ -26,6 +26,15 @@ def fail_in_numpy(*_, **__):
     raise np.linalg.LinAlgError("Singular matrix")
 
 
+def test_a_first_solution_that_may_lack_lines_warns(monkeypatch):
+    def solve(*arguments, options, **others):
+        return milp(*arguments, **others) if "mip_rel_gap" in options else NO_SOLUTION
+
+    monkeypatch.setattr(programme, "milp", solve)
+    with pytest.warns(UserWarning, match="Lines may be missing"):
+        programme._minimise(-np.ones(1), [], programme.Bounds(0, 1), is_integer=True)
+
+
 @pytest.mark.parametrize("n_failures", [1, 2])
 def test_the_programme_is_solved_in_another_way(monkeypatch, n_failures):
     calls = count()

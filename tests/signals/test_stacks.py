@@ -82,3 +82,21 @@ def test_the_published_network_gives_the_depths_of_the_matcher():
     assert np.corrcoef(published.points[:, 2], default.points[nearest, 2])[0, 1] > 0.6
     with pytest.raises(ValueError, match="published stereo network"):
         maps.reconstruct(matcher="SCM-Net")
+
+
+def test_views_without_values_or_with_uneven_axes_show_themselves():
+    pair = hs.signals.Signal2D(np.full((2, 8, 8), np.nan))
+    pair.set_signal_type("StereoPair")
+    assert "8 × 8 px" in pair._repr_html_()
+    pair.axes_manager.signal_axes[0].units = "nm"
+    pair.axes_manager.signal_axes[0].convert_to_non_uniform_axis()
+    assert "not given" in pair._repr_html_()
+
+
+def test_the_wavelength_follows_the_beam_energy():
+    scan = hs.signals.Signal2D(np.ones((2, 2, 8, 8)))
+    scan.set_signal_type("Diffraction4D-Stereo")
+    scan.calibration.beam_energy = 300
+    before = scan.calibration.wavelength
+    scan.set_microscope_parameters(beam_energy=80)
+    assert scan.calibration.wavelength / before == pytest.approx(2.12, abs=0.01)

@@ -31,7 +31,8 @@ def draw_images(images: Mapping[str, np.ndarray], lines: np.ndarray | None = Non
     figure = new_figure(PANEL_INCH * len(images), PANEL_INCH + 0.15, layout="constrained")
     axes = figure.subplots(1, len(images), squeeze=False)[0]
     for number, (ax, (title, image)) in enumerate(zip(axes, images.items(), strict=True)):
-        show_image(ax, image).set_title(title, fontsize=FONT_SIZE, pad=3)
+        shown = image if np.isfinite(image).any() else np.zeros(image.shape)
+        show_image(ax, shown).set_title(title, fontsize=FONT_SIZE, pad=3)
         if lines is not None:
             show_tint(ax, "orange", 0.9 * lines[number])
     return png_of(figure)

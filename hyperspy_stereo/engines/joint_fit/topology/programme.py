@@ -13,6 +13,7 @@ from scipy import sparse
 from scipy.optimize import Bounds, LinearConstraint, milp
 
 from hyperspy_stereo.engines.joint_fit.topology.meetings import Meeting
+from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
 from hyperspy_stereo.solvers import SolverError
 
 TOLERANCE = 1e-6
@@ -60,7 +61,7 @@ def _minimise(
         (costs, limit | {"presolve": False}),
         (costs.round(COARSE_DECIMALS), {"mip_rel_gap": np.inf}),  # takes the first solution
     ]
-    for values, options in attempts:
+    for number, (values, options) in enumerate(attempts, 1):
         result = milp(
             values,
             constraints=constraints,
@@ -68,6 +69,13 @@ def _minimise(
             bounds=bounds,
             options=dict(options),
         )
-        if result.x is not None:
-            return result.x
+        if result.x is None:
+            continue
+        if is_integer and number == len(attempts):
+            warn_user(
+                "HiGHS found no best way to link the lines, and the first consistent one was "
+                "taken. Lines may be missing: compare the result with its images by inspect().",
+                RecordedWarning,
+            )
+        return result.x
     raise SolverError(f"HiGHS could not link the lines: {result.message}")

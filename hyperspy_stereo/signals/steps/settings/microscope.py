@@ -40,7 +40,7 @@ def write_parameters(
     energy = _check_within(beam_energy, "beam_energy", "keV", scan_state.ENERGY_LIMITS_KEV)
     step = _check_within(step, "step", "nm", STEP_LIMITS_NM)
     if energy is not None:
-        scan.metadata.set_item(BEAM_ENERGY, energy)
+        scan.calibration.beam_energy = energy  # pyxem keeps the wavelength too
     if angle is not None:
         scan.metadata.set_item(CONVERGENCE_ANGLE, angle)
     if defocus_sign is not None:

@@ -64,11 +64,11 @@ def show_views(views: ViewStack) -> str | None:
     if axes.signal_dimension != 2 or axes.navigation_dimension > 1:
         return None
     width, height = axes.signal_shape
-    units = axes.signal_axes[0].units
-    is_length = isinstance(units, str) and units not in ("", "px")
+    axis = axes.signal_axes[0]
+    is_length = axis.is_uniform and isinstance(axis.units, str) and axis.units not in ("", "px")
     rows = [
         ("views", f"{views.n_views} of {width} × {height} px, {_describe_storage(views)}"),
-        ("pixel", _format(abs(axes.signal_axes[0].scale) if is_length else None, str(units))),
+        ("pixel", _format(abs(axis.scale) if is_length else None, str(axis.units))),
         *_describe_directions(views),
         *_describe_detection(views),
     ]
