@@ -29,6 +29,7 @@ OVERRIDDEN_IN_XDIST = ("_split_scope", "_reschedule", "_pending_of")
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="run the first test of each file only")
+    parser.addoption("--no-store", action="store_true", help="run every kernel on every call")
 
 
 def pytest_configure():
@@ -91,8 +92,9 @@ def result_store(tmp_path_factory):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def stored_functions(result_store):
-    result_store.wrap_imported_functions()
+def stored_functions(result_store, pytestconfig):
+    if not pytestconfig.getoption("--no-store", default=False):
+        result_store.wrap_imported_functions()
 
 
 @pytest.fixture(scope="session")

@@ -11,7 +11,8 @@ import pickle
 import sys
 import time
 import uuid
-from contextlib import suppress
+import warnings
+from contextlib import contextmanager, suppress
 from dataclasses import fields, is_dataclass
 from functools import wraps
 from pathlib import Path
@@ -71,6 +72,27 @@ def find_run_folder(tmp_path_factory) -> Path:
         return Path(folder)
     folder = tmp_path_factory.getbasetemp()
     return folder.parent if "PYTEST_XDIST_WORKER" in os.environ else folder
+
+
+@contextmanager
+def spy_on_warnings():
+    """List the category of every warning of a block, whichever filter then treats it."""
+    categories = []
+
+    class Spy(type):
+        def __subclasscheck__(cls, category):
+            categories.append(category)
+            return False
+
+    entry = ("ignore", None, Spy("Unmatched", (Warning,), {}), None, 0)
+    filters = warnings.filters
+    filters.insert(0, entry)
+    warnings._filters_mutated()  # or a warning that was shown once would skip the filters
+    try:
+        yield categories
+    finally:
+        with suppress(ValueError):
+            filters.remove(entry)
 
 
 class ResultStore:
@@ -135,9 +157,10 @@ class ResultStore:
 
         log = WarningLog()
         start = time.process_time()
-        result = function(*args, **kwargs)
+        with spy_on_warnings() as categories:
+            result = function(*args, **kwargs)
         seconds = time.process_time() - start
-        if seconds < MIN_STORED_SECONDS or log.messages:
+        if seconds < MIN_STORED_SECONDS or log.messages or categories:
             return result
         if Arguments(args, kwargs).digest == call.digest:  # it has not changed them
             unfinished = path.with_name(uuid.uuid4().hex)

@@ -43,6 +43,12 @@ def test_files_lazy_arrays_and_local_functions_are_not_trusted(count_runs, tmp_p
     assert count_runs(2 * [tmp_path, SimpleNamespace(data=da.ones(3)), lambda: 0]) == 6
 
 
+def test_a_hidden_warning_of_a_library_is_not_stored(count_runs):
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        assert count_runs([np.zeros(1), np.zeros(1)], np.log) == 2
+
+
 def test_a_call_that_changes_its_argument_or_warns_runs_again(count_runs):
     assert count_runs([np.ones(3), np.ones(3)], lambda array: array.fill(0)) == 2
     with pytest.warns(CalibrationWarning):
