@@ -85,9 +85,18 @@ def write_preset_crystals() -> str:
     return "\n".join(["| name | `kind`, Burgers vector and glide planes |", "|---|---|", *rows])
 
 
+def write_series_metadata() -> str:
+    """Return a table of the entries below ``metadata.Stereo.Series``."""
+    from hyperspy_stereo.lines.series.metadata import list_entries
+
+    rows = [f"| `{name}` | {entry.meaning} |" for name, entry in list_entries().items()]
+    return "\n".join(["| below `metadata.Stereo.Series` | meaning |", "|---|---|", *rows])
+
+
 TABLES: dict[str, Callable[[], str]] = {
     "options of the command": write_command_options,
     "preset crystals": write_preset_crystals,
+    "metadata of a series": write_series_metadata,
 }
 
 

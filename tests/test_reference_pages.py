@@ -27,6 +27,13 @@ def test_the_api_has_every_signal():
     assert {name.removeprefix("Lazy") for name in signals} <= set(listed)
 
 
+def test_every_entry_that_a_series_records_is_typed_and_listed():
+    from hyperspy_stereo.series.micrographs.record import OF_IMAGES, OF_NOTES
+
+    listed = re.findall(r"^\| `(\w+)` \|", read_reference("metadata"), re.MULTILINE)
+    assert {*OF_IMAGES, *OF_NOTES, "thickness_nm"} <= set(listed)
+
+
 def test_every_shipped_model_is_listed():
     models = {re.sub(r"-\d+$", "", card.stem) for card in (PACKAGE / "weights").rglob("*.md")}
     listed = re.findall(r"^\| `([a-z-]+?)(?:-\d+)?` \|", read_reference("formats"), re.MULTILINE)

@@ -29,7 +29,7 @@ from benchmarks.fields.scores import describe_claims, format_row, score_field
 from benchmarks.scans.images import GOOD_DEPTH, POOR_DEPTH, recorded_areas
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.agreement import VERDICTS
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import warnings_of
 
 AXIS_ERROR_DEG = 20
@@ -63,7 +63,7 @@ def fields_with_patterns(paths: list[Path], chosen: tuple[int, ...]) -> Iterator
 
 def undo_mirror(network: DislocationNetwork, true_axis: float) -> None:
     """Mirror a network in depth if its fitted axis is the opposite of the true one."""
-    if np.cos(np.radians(series_record(network)["holder_axis"] - true_axis)) < 0:
+    if np.cos(np.radians(SeriesMetadata(network).holder_axis - true_axis)) < 0:
         network.points = network.points * (1, 1, -1)
         frame = network.crystal_frame
         network.crystal_frame = frame and replace(frame, cell=frame.cell * (-1, -1, 1))

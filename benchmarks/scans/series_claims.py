@@ -11,8 +11,8 @@ from benchmarks.scans.refinement import true_vectors
 from benchmarks.scans.series_check import print_checks
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.lines.density import measured_thickness
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.nodes import find_nodes
-from hyperspy_stereo.lines.series.record import series_record
 
 THRESHOLDS = (0.5, 0.6, 0.7, 0.8, 0.9)
 VERDICTS = {
@@ -37,9 +37,9 @@ def claims_of(network: DislocationNetwork, truths: list[dict], scores: dict) -> 
     points, errors = aligned_points(network, scoring.shared_truth(truths))
     is_counted = scoring.is_shared(points, truths) & np.isfinite(errors)
     in_sigmas = errors[is_counted] / network.sigma[is_counted]
-    record = series_record(network)
+    record = SeriesMetadata(network)
     return {
-        "has_texture": record["faces_by_texture"][0],
+        "has_texture": record.faces_by_texture[0],
         "thickness": thickness / true_nm - 1,
         "thickness_holds": abs(thickness - true_nm) < 2 * sigma,
         "density": density / true_density - 1,
@@ -47,8 +47,8 @@ def claims_of(network: DislocationNetwork, truths: list[dict], scores: dict) -> 
         "interval": high / density,
         "one_sigma": np.mean(in_sigmas < 1),
         "two_sigma": np.mean(in_sigmas < 2),
-        "recall": record["estimated_recall"] - scores["depth"],
-        "precision": record["estimated_precision"] - scores["right"],
+        "recall": record.estimated_recall - scores["depth"],
+        "precision": record.estimated_precision - scores["right"],
     }
 
 

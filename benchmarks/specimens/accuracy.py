@@ -27,7 +27,7 @@ from benchmarks.scans.series_scores import is_shared
 from benchmarks.specimens.ground import N_SPECIMENS, plan_specimen, specimen_path
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import warnings_of
 
 NOTES = "crystal", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
@@ -142,7 +142,7 @@ def main() -> None:
         network, verdict = reconstruct(images, given)
         row = score_specimen(network, truths)
         by_kind[plan_specimen(number)[0]].append(row)
-        n_images = 0 if network is None else len(series_record(network)["names"])
+        n_images = 0 if network is None else len(SeriesMetadata(network).names)
         print(f"{describe_row(path.stem, [row])}  images {n_images}  check {verdict}", flush=True)
     for kind, rows in by_kind.items():
         print(describe_row(f"{kind}, {len(rows)}", rows))

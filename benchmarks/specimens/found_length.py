@@ -23,7 +23,7 @@ from benchmarks.specimens.accuracy import measure_true_density
 from benchmarks.specimens.development import N_FIELDS, Result, load_result, load_specimens
 from hyperspy_stereo.lines.density import SIGMAS_OF_INTERVAL, visible_fraction_of
 from hyperspy_stereo.lines.series.findings import measure_fraction_aside
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.series.micrographs import found_length
 
 N_SPECIMENS = 24  # three of each kind
@@ -40,15 +40,15 @@ START = 0.9, 2.0, 0.7, 0.2, 0.5, 0.5
 
 def measure_density(result: Result) -> np.ndarray:
     """Return one row (1, 5) for `fit_constants`, or no row if the interval is withheld."""
-    network, record = result.network, series_record(result.network)
+    network, record = result.network, SeriesMetadata(result.network)
     estimate, _, high = network.density_of_all_lines
     if np.isnan(estimate):
         return np.zeros((0, 5))
     stated_sigma = np.log(high / estimate) / SIGMAS_OF_INTERVAL
-    other_variance = stated_sigma**2 - record["length_error"] ** 2
+    other_variance = stated_sigma**2 - record.length_error**2
     visible_density = visible_fraction_of(network) * measure_true_density(result.truths)
     cues = (
-        record["coverage"],
+        record.coverage,
         found_length.measure_fraction_in_loops(network),
         measure_fraction_aside(network),
     )

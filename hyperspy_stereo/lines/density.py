@@ -17,7 +17,7 @@ from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.series.chosen_area import is_in_chosen_area, list_outlines
 from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields, series_record
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.records.provenance import stereo_entry
@@ -55,16 +55,17 @@ def density_of_all_lines(network: LineSet) -> tuple[float, float, float]:
     is_withheld = bool(SeriesMetadata(network).why_no_interval)
     if visible is None or is_withheld or not has_measured_volume(network):
         return np.nan, np.nan, np.nan
-    record = series_record(network)
-    if "length_error" not in record:
-        record = network.provenance["Stereo"]["Reconstruction"]
+    record = SeriesMetadata(network)
+    length_error = record.length_error
+    if length_error is None:
+        length_error = stereo_entry(network, "Reconstruction", "length_error")
     found, of_count, of_thickness = _density_with_errors(network)
-    estimate = found / record.get("found_fraction", visible)
+    estimate = found / (record.found_fraction or visible)
     # Among the few lines of a field, the invisible ones are more or fewer by chance.
     of_invisible = of_count * np.sqrt(1 - visible)
-    if "found_fraction" in record:
+    if record.found_fraction is not None:
         of_invisible *= MISSED_INVISIBLE
-    sigma = np.linalg.norm([of_invisible, record["length_error"], of_thickness])
+    sigma = np.linalg.norm([of_invisible, length_error, of_thickness])
     factor = float(np.exp(SIGMAS_OF_INTERVAL * sigma))
     return estimate, estimate / factor, estimate * factor
 
@@ -179,15 +180,15 @@ def has_fitted_faces(network: LineSet) -> bool:
 
 
 def _thickness_of_series(network: LineSet) -> tuple[float, float] | None:
-    record = series_record(network)
+    record = SeriesMetadata(network)
     if network.units in METRES:
         units_per_nm = METRES["nm"] / METRES[network.units]
     elif network.series is not None:
         units_per_nm = fitted_pixel_size(network) / float(network.series.steps[0])
     else:
         return None
-    error_nm = record.get("thickness_error_nm") or 0.0
-    return units_per_nm * record["thickness_nm"], units_per_nm * error_nm
+    error_nm = record.thickness_error_nm or 0.0
+    return units_per_nm * (record.thickness_nm or 0.0), units_per_nm * error_nm
 
 
 def has_fitted_thickness(network: LineSet) -> bool:

@@ -51,7 +51,6 @@ from hyperspy_stereo.lines.series.record import (
     choices_of,
     is_by_geometry,
     series_of,
-    series_record,
 )
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
@@ -163,13 +162,14 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
             ),
             ("precision (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
         ]
-    if "estimated_recall" in (of_series := series_record(network)) and not stereo.get("edits"):
+    of_series = SeriesMetadata(network)
+    if of_series.estimated_recall is not None and not stereo.get("edits"):
         figures += [
             (
                 "3D recall (estimate)",
-                f"{100 * of_series['estimated_recall']:.0f} %",
+                f"{100 * of_series.estimated_recall:.0f} %",
             ),
-            ("precision (estimate)", f"{100 * of_series['estimated_precision']:.0f} %"),
+            ("precision (estimate)", f"{100 * of_series.estimated_precision:.0f} %"),
         ]
     figures += _doubt_figures(network, has_estimate=figures[-1][0].endswith("(estimate)"))
     if (agreement := agreement_of_halves(network)) is not None:
@@ -324,7 +324,7 @@ def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:
 def _series_figures(network: LineSet) -> list[tuple[str, str]]:
     series = network.series
     assert series is not None and network.burgers is not None
-    record = network.provenance["Stereo"]["Series"]
+    record = SeriesMetadata(network)
     n_named = len(np.unique(network.line_index[np.isfinite(network.burgers[:, 0])]))
     n_by_hand = len(np.unique(network.line_index[choices_of(series) == Choice.HAND]))
     vectors = f"{n_named}" + f" ({n_by_hand} by hand)" * (n_by_hand > 0)
@@ -361,17 +361,17 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
         figures.append(("dangling ends and unbalanced nodes", f"{len(find_open_nodes(network))}"))
     if series.agreement is not None:
         figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
-    if open_questions := record.get("open"):
+    if open_questions := record.open:
         figures.insert(1, ("still open", " ".join(open_questions)))
     if kind_of(network).oriented_by == "notes":
         figures.insert(1, ("signs of b and handedness", describe_handedness(network)))
-    if record.get("courses", "contrast") != "contrast":
+    if record.courses not in (None, "contrast"):
         figures.insert(1, ("depths", "from the parallax of matched lines, not from the contrast"))
     if series.prediction is not None:
         figures.insert(1, ("cross-validation", describe_prediction(series.prediction)))
     elif kind_of(network).check == "prediction":
         figures.insert(1, ("cross-validation", "not made"))
-    if record.get("mode"):
+    if record.mode:
         figures.insert(0, _describe_images(network))
     return figures
 
@@ -384,11 +384,11 @@ def were_junctions_sought(network: LineSet) -> bool:
 
 def _describe_reflections(network: LineSet) -> tuple[str, str]:
     """Return each g once, with the contrast that is explained in its recordings, if fitted."""
-    record = series_record(network)
-    if "explained" not in record:
-        return "reflections", ", ".join(g or "unknown" for g in dict.fromkeys(record["g"]))
+    record = SeriesMetadata(network)
+    if not record.has("explained"):
+        return "reflections", ", ".join(g or "unknown" for g in dict.fromkeys(record.g))
     by_reflection: dict[str, list[str]] = {}
-    for g, explained in zip(record["g"], record["explained"], strict=True):
+    for g, explained in zip(record.g, record.explained, strict=True):
         by_reflection.setdefault(g, []).append(format_explained(explained))
     parts = [f"{g} ({', '.join(values)})" for g, values in by_reflection.items()]
     return "reflections (contrast explained)", ", ".join(parts)

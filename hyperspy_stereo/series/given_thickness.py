@@ -9,7 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -40,7 +40,7 @@ class GivenThickness(NamedTuple):
 
     def set_in(self, network: DislocationNetwork) -> None:
         """Let the density of a network use it, and warn if the fit has ended far from it."""
-        fitted = series_record(network).get("thickness_nm") or self.value
+        fitted = SeriesMetadata(network).thickness_nm or self.value
         if abs(fitted / self.value - 1) > MAX_DISAGREEMENT:
             warnings.warn(
                 f"foil_thickness is {self.value:g} nm, which the density uses, but the fit has "
@@ -49,6 +49,6 @@ class GivenThickness(NamedTuple):
                 stacklevel=3,
             )
         if network.series is not None:
-            network.note(Series=series_record(network) | {"given_thickness_nm": list(self)})
+            SeriesMetadata(network).note(given_thickness_nm=list(self))
         units_per_nm = METRES["nm"] / METRES[network.units]
         network.set_foil_thickness(units_per_nm * self.value, units_per_nm * self.error)

@@ -13,9 +13,10 @@ from hyperspy_stereo.engines.multiview.visibility import foreign
 from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance
 from hyperspy_stereo.engines.multiview.visibility.judging import judge_lines
 from hyperspy_stereo.lines.series import verdicts
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.next_reflection import advise_reflection, count_decided
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import NO_VERDICT, series_record
+from hyperspy_stereo.lines.series.record import NO_VERDICT
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.by_hand.overruling import overrule
@@ -111,6 +112,6 @@ def test_a_new_line_is_judged_and_an_open_mirror_image_withholds_signs():
     judge_new_lines(network)
     assert np.isin(line_verdicts(network), SHOWN).all()
 
-    network.note(Series=series_record(network) | {"open": ["The mirror image is open."]})
+    SeriesMetadata(network).note(open=["The mirror image is open."])
     labels = network.with_min_probability(0.5).contrast_table().burgers
     assert [label[:1] for label in labels] == ["±", "±", "", "±"]

@@ -12,8 +12,8 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import demo_images
 from hyperspy_stereo.engines.joint_fit.images import fitting
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
 from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
@@ -167,8 +167,8 @@ def test_a_first_image_without_a_g_gives_the_frame(foil):
     network = reconstruct_series(foil.images, "Ni", **NOTES | {"g": [None, *NOTES["g"][1:]]})
     foil.check_lines(network)
     foil.check_vectors(network)
-    assert series_record(network)["g"][0] == ""
-    assert series_record(network)["mode"] == ["BF-TEM"] * 6
+    assert SeriesMetadata(network).g[0] == ""
+    assert SeriesMetadata(network).mode == ["BF-TEM"] * 6
 
 
 @pytest.mark.slow
@@ -192,7 +192,7 @@ def test_a_tilt_series_under_one_reflection_gives_lines():
     foil = tilt_series(tilts)
     notes = {"g": (0, 2, 4), "zone_axis": (1, 0, 0), "g_azimuth": 90, "holder_axis": 90}
     network = reconstruct_series(foil.images, "Ni", **notes, holder_angles=tilts)
-    assert series_record(network)["left_out"] == []
+    assert SeriesMetadata(network).left_out == []
     foil.check_lines(network, min_found=0.7)
     assert np.isnan(vectors_up_to_sign(network)).all()
 
@@ -203,9 +203,9 @@ def test_a_foreign_image_is_left_out_of_a_field_that_is_too_large_to_refine(foil
     foreign.data = foreign.data.T  # all drawn foils have like lines at like positions
     images = [foreign, *foil.images[1:]]
     network = reconstruct_series(images, "Ni", 10, **NOTES)
-    assert series_record(network)["left_out"] == ["image 1"]
-    assert series_record(network)["image_indices"] == [1, 2, 3, 4, 5]
-    assert series_record(network)["courses"] == "geometry"
+    assert SeriesMetadata(network).left_out == ["image 1"]
+    assert SeriesMetadata(network).image_indices == [1, 2, 3, 4, 5]
+    assert SeriesMetadata(network).courses == "geometry"
     assert has_warning(network, "in the frame of image 2")
     foil.check_lines(network, min_found=0.7, frame=1)
 
@@ -225,7 +225,7 @@ def test_the_geometry_stays_where_the_model_does_not_hold(demo, monkeypatch):
     monkeypatch.setattr(fitting, "MAX_MODELLED_NM", 50)
     network = reconstruct_series(**demo, convergence_angle=10)
     assert has_warning(network, "not fitted, because the foil is thicker")
-    assert series_record(network)["courses"] == "geometry"
+    assert SeriesMetadata(network).courses == "geometry"
     assert demo_images.load_demo_truth().score(network).right > 0.8
 
 
@@ -239,7 +239,7 @@ def test_a_region_of_a_saved_field_is_refined_in_its_frame(demo, tmp_path):
     with pytest.raises(ValueError, match="x runs from"):
         field.refine_region(hs.roi.CircleROI(0.1, 0.1, 0.05), 10)
     refined = field.refine_region(roi, 10)
-    assert series_record(refined)["courses"] == "contrast"
+    assert SeriesMetadata(refined).courses == "contrast"
     assert np.mean(refined.points[:, 0] > roi.left) > 0.7
     assert demo_images.load_demo_truth().score(refined).right > 0.8
     distances, _ = cKDTree(refined.points).query(field.points[field.points[:, 0] > roi.left])

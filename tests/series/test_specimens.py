@@ -18,7 +18,7 @@ from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.lines.detection.polarity import find_polarity
 from hyperspy_stereo.lines.detection.rules import find_look_alikes
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from tests.series.drawn_figure import G, draw_seamed_panels
@@ -117,7 +117,7 @@ def test_the_interval_allows_for_missed_loops_and_is_withheld_if_much_is_missing
     estimate, low, high = network.density_of_all_lines
     assert 1.3 * network.density < estimate and low < estimate < high
 
-    network.note(Series=series_record(network) | {"coverage": 0.4})
+    SeriesMetadata(network).note(coverage=0.4)
     note_found_length(network, includes_depthless=False)
     assert np.isnan(network.density_of_all_lines).all()
     assert "withheld, as the network has only 40%" in " ".join(repr(network).split())

@@ -14,7 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,
     fits_no_candidate,
@@ -102,7 +102,7 @@ def test_a_deleted_line_is_drawn_again_and_refined_to_its_vector(editor, network
     assert refined.contrast_table().burgers[2] == network.contrast_table().burgers[0] != ""
     assert refined.series.prediction is network.series.prediction
     assert refined.foil_thickness == network.foil_thickness
-    assert series_record(refined)["thickness_error_nm"] == 4.0
+    assert SeriesMetadata(refined).thickness_error_nm == 4.0
 
 
 def test_a_line_is_cut_joined_dragged_and_extended(editor, network):
@@ -159,7 +159,9 @@ def test_a_file_of_another_series_or_region_is_refused(network, images, tmp_path
     with pytest.raises(ValueError, match="made on another series"):
         other.inspect(its_images, path)
     moved, _ = fitted_images(BINNING, (10, 10))
-    record = series_record(moved) | {"fingerprints": series_record(network)["fingerprints"]}
+    record = SeriesMetadata(moved).to_dict() | {
+        "fingerprints": SeriesMetadata(network).fingerprints
+    }
     moved.note(Series=record)
     with pytest.raises(ValueError, match="a fit of other parts of the images"):
         moved.inspect(images, path)
@@ -180,9 +182,9 @@ def test_missing_and_wrong_images_are_named(network, images):
 def test_a_scan_that_was_summed_to_an_image_is_recognised(network, images):
     disc = np.hypot(*(np.indices((24, 24)) - 11.5)) < 7
     scan = Diffraction4DStereo(np.multiply.outer(images[2].data, disc).astype(np.float32))
-    fingerprints = list(series_record(network)["fingerprints"])
+    fingerprints = list(SeriesMetadata(network).fingerprints)
     fingerprints[2] = fingerprint_of(scan, 1.2)
-    network.note(Series=series_record(network) | {"fingerprints": fingerprints})
+    SeriesMetadata(network).note(fingerprints=fingerprints)
     assert network.inspect([*images[:2], scan, *images[3:]]).show_scan(2).lines.n_lines == 3
     with pytest.raises(ValueError, match=r"network\.inspect\(images\)"):
         scan.inspect(network)
@@ -226,7 +228,7 @@ def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
 
 
 def test_lines_of_matched_pairs_are_corrected_but_not_refined(network, images):
-    network.note(Series=series_record(network) | {"courses": "parallax"})
+    SeriesMetadata(network).note(courses="parallax")
     editor = network.inspect(images)
     tool_bar = editor.widget.children[1].children[0]
     refine = next(each for each in tool_bar.children if each.description == "Refine")

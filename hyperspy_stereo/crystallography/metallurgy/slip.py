@@ -27,9 +27,9 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
 from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 MAX_MISORIENTATION_DEG = 5.0  # between two areas of one grain
@@ -152,14 +152,16 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
 
 def _warn_of_chosen_indices(network: LineSet) -> None:
     """Warn if a load refers to one of several equivalent indexings that the user did not choose."""
-    record = series_record(network)
-    if record.get("are_indices_typed", record.get("indexed_by") != "patterns"):
+    record = SeriesMetadata(network)
+    if record.are_indices_typed or (
+        record.are_indices_typed is None and record.indexed_by == "notes"
+    ):
         return
-    first = next(index for index, g in enumerate(record["g"]) if g)
+    first = next(index for index, g in enumerate(record.g) if g)
     warnings.warn(
         "The Schmid factors hold only if the load is given in the indices that the package has "
         f"chosen among equivalent ones: {name_recording(network, first)} has g = "
-        f"{record['g'][first]} near the zone axis {record['zone_axis'][first]}. That choice "
+        f"{record.g[first]} near the zone axis {record.zone_axis[first]}. That choice "
         "depends on the order of the files. To use your own indices, give two different g.",
         CalibrationWarning,
         stacklevel=5,

@@ -8,8 +8,8 @@ import numpy as np
 
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import doubts_of
 
@@ -55,14 +55,14 @@ def describe_handedness(network: LineSet) -> str:
         return "are not known: the cross-validation failed"
     if not has_depths(network):
         return "are not known: the images have no tilts"
-    record = series_record(network)
-    if record.get("open"):
+    record = SeriesMetadata(network)
+    if record.open:
         return "are not settled: the sense of the holder or that of g is open"
     if network.crystal_frame is None:
         return "rest on the holder's sense (which the given indices could not check)"
-    is_by_patterns = record.get("indexed_by") == "patterns"
+    is_by_patterns = record.indexed_by == "patterns"
     of_g = "the rotation of the patterns" if is_by_patterns else "the given direction of g"
-    if record.get("is_holder_checked"):
+    if record.is_holder_checked:
         return f"rest on {of_g} and on the holder's sense (which together agree with the indices)"
     return (
         f"rest on {of_g} (which cannot be checked) and on the holder's sense (which the given "

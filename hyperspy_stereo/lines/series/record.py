@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields, replace
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -239,11 +239,6 @@ def series_of(network: LineSet, method: str = "") -> Series:
     return network.series
 
 
-def series_record(network: LineSet) -> dict[str, Any]:
-    """Return ``metadata.Stereo.Series`` as plain values; it is empty for other networks."""
-    return network.provenance.get("Stereo", {}).get("Series", {})
-
-
 def is_by_geometry(network: LineSet) -> bool:
     """Return whether a series has its lines from their parallax, without a model of contrast."""
     return SeriesMetadata(network).courses == "geometry"
@@ -328,7 +323,7 @@ def scan_names(network: LineSet) -> list[str]:
 
 def find_scan(network: LineSet, fingerprint: str) -> int | None:
     """Return the index of a scan in the series of a network, by its image; None if it has none."""
-    recorded = series_record(network).get("fingerprints", [])
+    recorded = SeriesMetadata(network).fingerprints
     return next((n for n, each in enumerate(recorded) if is_same_image(fingerprint, each)), None)
 
 

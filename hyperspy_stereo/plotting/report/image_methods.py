@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -17,9 +18,10 @@ from hyperspy_stereo.lines.series.findings import (
     list_sheets,
     measure_set_aside,
 )
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability, vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 from hyperspy_stereo.lines.series.unplaced import name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.summary import were_junctions_sought
@@ -63,92 +65,92 @@ REGISTRATIONS = {
 
 def describe_images(network: DislocationNetwork) -> list[str]:
     """Return sentences on how the images were recorded, oriented and registered."""
-    record = series_record(network)
+    record = SeriesMetadata(network)
     conditions = []
-    if convergence := record.get("convergence_angle"):
+    if convergence := record.convergence_angle:
         conditions.append(f"convergence semi-angle {_span(convergence, '.3g')} mrad")
-    if (collection := record.get("collection_angle")) is not None:
-        assumed = "assumed " if record.get("collection_angle_source") == "assumed" else ""
+    if (collection := record.collection_angle) is not None:
+        assumed = "assumed " if record.collection_angle_source == "assumed" else ""
         conditions.append(f"{assumed}collection semi-angle {_span(collection, '.3g')} mrad")
     microscope = network.provenance.get("Acquisition_instrument", {}).get("TEM", {})
     if (energy := microscope.get("beam_energy")) is not None:
         conditions.insert(0, f"{energy:g} keV")
-    modes = Counter(record.get("mode") or ["BF-STEM"] * len(record["g"]))
+    modes = Counter(record.mode or ["BF-STEM"] * len(record.g))
     images = _listed([f"{count} {MODE_NAMES[mode]}" for mode, count in modes.items()]) + " images"
     if conditions:
         images += f" ({', '.join(conditions)})"
-    if reflections := [g for g in dict.fromkeys(record["g"]) if g]:
+    if reflections := [g for g in dict.fromkeys(record.g) if g]:
         images += f" under g = {_listed(reflections)}"
     tilts = "without tilts that give depths"
     if has_depths(network):
-        tilts = f"at tilts of up to {max(record['tilt']):.0f}° from the first image"
-    sentences = [f"One area of {record['crystal']} was recorded in {images}, {tilts}."]
-    if n_negatives := sum(record.get("is_negative", [])):
+        tilts = f"at tilts of up to {max(record.tilt):.0f}° from the first image"
+    sentences = [f"One area of {record.crystal} was recorded in {images}, {tilts}."]
+    if n_negatives := sum(record.is_negative):
         sentences.append(f"Of these images, {n_negatives} were negatives, and were inverted.")
-    if "contrast" in record.get("mode_source", []):
+    if "contrast" in record.mode_source:
         sentences.append("The imaging mode was inferred from the contrast of the images.")
-    if n_unknown := record["g"].count(""):
+    if n_unknown := record.g.count(""):
         sentences.append(f"For {n_unknown} of the images, g was not known.")
-    if left_out := record.get("left_out"):
+    if left_out := record.left_out:
         sentences.append(f"In addition, {_listed(left_out)} had to be left out.")
     if unplaced := name_unplaced_images(network):
         sentences.append(
             f"The registration failed for {_listed(unplaced)}; the lines there were compared with "
             "no other image, and did not count in the density."
         )
-    if n_summed := sum(record.get("is_summed_scan", [])):
+    if n_summed := sum(record.is_summed_scan):
         sentences.append(
             f"Of these images, {n_summed} came from 4D-STEM scans by a virtual detector."
         )
-    if max(record["binning"]) > 1:
+    if max(record.binning or [1]) > 1:
         sentences.append(
-            f"The images were binned by {_span(record['binning'], 'g')}, which gave the first one "
+            f"The images were binned by {_span(record.binning, 'g')}, which gave the first one "
             f"pixels of {fitted_pixel_size(network):.3g} {network.units}."
         )
-    if "roi" in record:
-        sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
+    if record.has("roi"):
+        sentences.append(f"Only a region of the first image was fitted: {record.roi}.")
     if has_depths(network):
         sentences += _describe_orientations(record)
-    if reindexed := record.get("reindexed"):
+    if reindexed := record.reindexed:
         sentences.append(
             f"The given indices of {len(reindexed)} of the images were replaced by equivalent "
             "ones, so that one indexing fits all angles."
         )
-    registration = REGISTRATIONS[record.get("registered_by", "lines")]
+    registration = REGISTRATIONS[record.registered_by]
     sentences.append(f"The images were registered by {registration}.")
-    if marked := {index for index, *_ in record.get("marked_points", [])}:
+    if marked := {index for index, *_ in record.marked_points}:
         sentences.append(f"The operator marked corresponding points for {len(marked)} of them.")
-    if record.get("is_texture_removed"):
+    if record.is_texture_removed:
         sentences.append("The texture that the other images show was subtracted from each image.")
     return sentences
 
 
-def _describe_orientations(record: dict[str, Any]) -> list[str]:
+def _describe_orientations(record: SeriesMetadata) -> list[str]:
     """Return sentences on what has given the indices, and the direction of the holder's axis."""
-    if record.get("indexed_by") == "patterns":
-        flipped = "mirrored and " if record.get("are_patterns_flipped") else ""
+    if record.indexed_by == "patterns":
+        flipped = "mirrored and " if record.are_patterns_flipped else ""
         sentences = [
             "The reflections and the orientation of the crystal were found by indexing the "
             "diffraction patterns together, using the angles of the holder.",
-            f"The patterns were {flipped}rotated clockwise by {record['pattern_rotation']:.0f}° "
+            f"The patterns were {flipped}rotated clockwise by {record.pattern_rotation:.0f}° "
             "into the frame of the images.",
         ]
     else:
         notes = "the angles of the holder"
-        if any(record["g"]):
+        if any(record.g):
             notes = f"the indices, the direction of g in the image and {notes}"
         sentences = [
             f"The orientation of each image was taken from the acquisition parameters: {notes}."
         ]
-    if source := AXIS_SOURCES.get(record.get("holder_axis_source", "given")):
+    if source := AXIS_SOURCES.get(record.holder_axis_source):
         sentences.append(f"The direction of the holder's axis was fitted to {source}.")
     return sentences
 
 
 def describe_geometry(network: DislocationNetwork) -> list[str]:
     """Return sentences on the lines by parallax; results of version 0.6 had another start."""
-    record = series_record(network)
-    if "mode" not in record:
+    record = SeriesMetadata(network)
+    if not record.has("mode"):
         return []
     if not has_depths(network):
         detection = "Dislocations were detected in each image by a U-Net [unet]."
@@ -200,35 +202,35 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
 
 def describe_image_fit(network: DislocationNetwork) -> list[str]:
     """Return sentences on the model, and on what has given the courses of the lines."""
-    record = series_record(network)
+    record = SeriesMetadata(network)
     if is_by_geometry(network):
         return []
-    width = record.get("split_width_nm")
+    width = record.split_width_nm
     cores = f"partials {width:g} nm apart" if width else "undissociated cores"
-    faces = "with" if record.get("relaxed_faces") else "without"
+    faces = "with" if record.relaxed_faces else "without"
     sentences = [
         "The contrast of the lines was simulated by dynamical theory for the systematic row of "
         "each g (isotropic elasticity, column approximation [contrast]), summed over the "
         f"incidences of the probe and over a round detector, with {cores} and {faces} image "
         "dislocations at the surfaces."
     ]
-    if record["courses"] == "contrast":
+    if record.courses == "contrast":
         sentences.append(
             "One network, one foil and the pose of each image were fitted to the contrast of all "
             "images, including those with g·b = 0; missing lines were sought in the residual."
         )
     else:
         reason = "the model could not be relied on for this foil"
-        if len(set(record["g"])) == 1:
+        if len(set(record.g)) == 1:
             reason = "the images had only one reflection"
         sentences.append(
             f"As {reason}, the lines were not moved by this model. They were matched between "
             "pairs of images, and their depths were obtained from the parallax [parallax]."
         )
-    explained = ", ".join(map(format_explained, record["explained"]))
+    explained = ", ".join(map(format_explained, record.explained))
     return [
         *sentences,
-        f"The fitted deviations from the Bragg condition were {_span(record['deviation_mrad'])} "
+        f"The fitted deviations from the Bragg condition were {_span(record.deviation_mrad)} "
         "mrad, where negative values are within the Kikuchi band.",
         f"Of the contrast above the noise in each image, the model explained: {explained}.",
         "Errors are one standard deviation.",
@@ -237,18 +239,18 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
 
 def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     """Return sentences on when a Burgers vector is given, and on what its sign rests."""
-    record = series_record(network)
-    open_questions = record.get("open") or []
+    record = SeriesMetadata(network)
+    open_questions = record.open or []
     on_signs = open_questions or [
         f"The signs of b and the handedness of the network {describe_handedness(network)}."
     ]
     if not has_depths(network):
         return [
-            f"One vector is given, as ±b, from a probability of {record['min_probability']:.0%}.",
+            f"One vector is given, as ±b, from a probability of {record.min_probability:.0%}.",
             SETS_AND_CLASSES,
         ]
     is_none_given = np.isnan(vectors_up_to_sign(network)).all()
-    if is_none_given and record["courses"] != "contrast":
+    if is_none_given and record.courses != "contrast":
         return ["No Burgers vectors were assigned.", *on_signs]
 
     sentences = []
@@ -271,7 +273,7 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
         )
     condition = (
         "if its probability, calibrated on simulated images, is "
-        f"{record['min_probability']:.0%} or more"
+        f"{record.min_probability:.0%} or more"
     )
     if not is_by_geometry(network):
         condition += " and no junction contradicts it"
@@ -300,7 +302,7 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
         "For cross-validation, each image was left out in turn, the courses of the lines were "
         "fitted to the other images, and the lines were predicted in the left-out image."
     )
-    if "mode" in series_record(network):  # results of version 0.6 lack it
+    if SeriesMetadata(network).has("mode"):  # results of version 0.6 lack it
         procedure = (
             "For cross-validation, images were left out in turn. Lines were traced anew from the "
             "parallax of the other images, and these lines were predicted in each left-out image, "
@@ -322,5 +324,5 @@ def _span(values: Any, style: str = ".1f") -> str:
     return low if low == high else f"{low} to {high}"
 
 
-def _listed(names: list[str]) -> str:
+def _listed(names: Sequence[str]) -> str:
     return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 import pandas as pd
 
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.records.summaries import is_judged
 
 if TYPE_CHECKING:
@@ -35,11 +36,12 @@ COLUMNS: dict[str, tuple[str, Callable[[Any], str]]] = {
 
 def image_table(network: DislocationNetwork) -> pd.DataFrame:
     """Return a row for each image, with its notes and what the fit has found in it."""
-    record = series_record(network)
-    numbers = [image_number(network, index) for index in range(len(record["g"]))]
+    record = SeriesMetadata(network)
+    numbers = [image_number(network, index) for index in range(len(record.g))]
     table = pd.DataFrame({"image": numbers})
     for key, (head, format_value) in COLUMNS.items():
-        cells = ["" if value is None else format_value(value) for value in record.get(key) or []]
+        values = getattr(record, key) or []
+        cells = ["" if value is None else format_value(value) for value in values]
         if any(cells):
             table[head] = cells
     if (prediction := series_of(network, "report").prediction) is not None:

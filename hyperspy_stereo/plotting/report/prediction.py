@@ -13,13 +13,14 @@ from matplotlib.lines import Line2D
 from matplotlib.patheffects import withStroke
 
 from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     describe_prediction,
     distances_from_seen,
 )
-from hyperspy_stereo.lines.series.record import Series, series_of, series_record
+from hyperspy_stereo.lines.series.record import Series, series_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.overlay import show_series_image
 from hyperspy_stereo.plotting.report.miller import plane_text
@@ -56,7 +57,7 @@ def plot_prediction(
             _draw_worst_image(image_ax, series, prediction, numbers)
         else:
             ax = figure.add_subplot()
-    _draw_distances(ax, prediction, series_record(network)["g"], numbers)
+    _draw_distances(ax, prediction, list(SeriesMetadata(network).g), numbers)
     return ax
 
 

@@ -8,8 +8,9 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.lines.contrast_match import Match
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.nodes import likeliest_vectors
-from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 from hyperspy_stereo.series.by_hand.refit import is_by_parallax, simulate_matches
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -68,7 +69,7 @@ def _compare_contrast(match: Match) -> np.ndarray:
 def _present_match(network: DislocationNetwork, index: int) -> Match:
     matches = series_of(network, "inspect").matches
     n_edits = len(network.provenance["Stereo"].get("edits", []))
-    is_as_fitted = n_edits == series_record(network).get("refits", [0])[-1]
+    is_as_fitted = n_edits == (SeriesMetadata(network).refits or [0])[-1]
     if (is_as_fitted or is_by_parallax(network)) and matches and matches[index].measured.size:
         return matches[index]
     return simulate_matches(network, [index])[0]

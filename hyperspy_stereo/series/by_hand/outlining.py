@@ -10,7 +10,7 @@ from hyperspy_stereo.lines.selection import labelled_part
 from hyperspy_stereo.lines.series.chosen_area import Outline, is_in_chosen_area
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.record import is_in_fields, series_of, series_record
+from hyperspy_stereo.lines.series.record import is_in_fields, series_of
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -36,8 +36,8 @@ def narrow_area(network: DislocationNetwork, outlines: list[Outline]) -> Disloca
     if is_kept.all() and fraction == SeriesMetadata(network).chosen_fraction:
         raise ValueError("This polygon takes away no line and no area, so nothing was changed.")
     result = labelled_part(network, is_kept, REASON)
-    entries = {"outlines": [each.to_record() for each in outlines], "chosen_fraction": fraction}
-    result.note(Series=series_record(result) | entries)
+    recorded = [each.to_record() for each in outlines]
+    SeriesMetadata(result).note(outlines=recorded, chosen_fraction=fraction)
     apply_conservation(result)
     return result
 

@@ -46,7 +46,7 @@ from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import measure_offsets, scan_poses
-from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
@@ -137,7 +137,7 @@ def refit_network(
         network, search.state, stored, segments, series.images, series.agreement, series.prediction
     )
     before = SeriesMetadata(network).explained
-    result.note(Series=series_record(result) | {"explained_before": before})
+    SeriesMetadata(result).note(explained_before=before)
     return _hand_on_decisions(network, result, stretches)
 
 
@@ -145,14 +145,14 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     """Like `refit_network`, by the parallax and the visibility of the lines in their images."""
     series = series_of(network, "refine")
     require_depths(network, "refine()")
-    record = series_record(network)
+    record = SeriesMetadata(network)
     posed = posed_images_of(series)
     if network.n_lines == 0:
         raise ValueError(NO_LINES)
     points = posed.points_of(network)
     stretches = _split_at_nodes(network)
     geometry = refit_lines(
-        list(map(PosedImage.as_recorded, posed.images, record["names"])),
+        list(map(PosedImage.as_recorded, posed.images, record.names)),
         np.array([image.camera for image in posed.images]),
         posed.groups,
         posed.faces,
@@ -163,7 +163,7 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     foils = [image.foil for image in posed.images]
     modes = [image.mode for image in posed.images]
     named = name_vectors(geometry, foils, modes, posed.crystal_to_foil, may_cut=False)
-    segments = list_named_segments(geometry, named, posed.images[0].step, record["min_probability"])
+    segments = list_named_segments(geometry, named, posed.images[0].step, record.min_probability)
 
     junctions = _junction_probabilities(network)
     is_depthless = lacks_depth(network)
@@ -228,9 +228,8 @@ def _hand_on_decisions(
         chosen_by=choices[after.line_index].astype(np.uint8),
     )
     set_labels(after, with_new_labels(labels_of(before), after.n_lines), before)
-    record = after.provenance["Stereo"]
-    refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
-    after.note(Series=record["Series"] | {"refits": refits})
+    record, n_edits = SeriesMetadata(after), len(after.provenance["Stereo"].get("edits", []))
+    record.note(refits=[*record.refits, n_edits])
     return with_verdicts(after, verdicts_by_hand(before)[before.line_index[firsts]])
 
 

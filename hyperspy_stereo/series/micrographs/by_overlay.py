@@ -32,7 +32,8 @@ from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_se
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     MIN_DETECTED_RESIDUAL,
@@ -114,7 +115,7 @@ def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) 
         return
     if objection.is_refuted:
         network.series = replace(series, probability=np.zeros_like(series.probability))
-        network.note(Series=series_record(network) | {"are_indices_refuted": True})
+        SeriesMetadata(network).note(are_indices_refuted=True)
         opening = "The lines get no Burgers vectors, as the reflections do not fit one indexing"
     else:
         opening = "The Burgers vectors are wrong if the reflections are not of one indexing"

@@ -24,8 +24,9 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.preparing import binning_for
 from hyperspy_stereo.engines.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.progress import stages
@@ -105,7 +106,7 @@ def reconstruct_images(
         job = _Job(recorded, attempt, crystal, record, options, bar.begin)
         network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
-    warn_if_mispredicted(series_of(network).prediction, series_record(network)["names"])
+    warn_if_mispredicted(series_of(network).prediction, SeriesMetadata(network).names)
     _warn_of_other_frame(network, record["names"][0])
     _warn_of_new_indices(network, recorded.notes, crystal)
     return network
@@ -122,7 +123,7 @@ def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
 
 
 def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
-    first_placed = series_record(network)["names"][0]
+    first_placed = SeriesMetadata(network).names[0]
     if first_placed != first_given:
         message = (
             f"The result is in the frame of {first_placed}, as the first image is not registered."
@@ -131,10 +132,10 @@ def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
 
 
 def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
-    record = series_record(network)
+    record = SeriesMetadata(network)
     label = partial(plane_label, four=crystal.hexagonal)
     images = zip(
-        record["names"], typed.g[record["notes_of"]], series_of(network).reflections, strict=True
+        record.names, typed.g[record.notes_of], series_of(network).reflections, strict=True
     )
     changes = [
         f"{label(used)} for {label(noted)} in {name}"

@@ -13,7 +13,8 @@ from hyperspy_stereo.lines.series.findings import (
     list_sheets,
     measure_fraction_aside,
 )
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # `python -m benchmarks specimens found-length` fits the next six.
@@ -32,17 +33,16 @@ MAX_FRACTION_ASIDE = 0.5
 
 def note_found_length(network: DislocationNetwork, includes_depthless: bool) -> None:
     """Record the found fraction of all lines and its error, or why these are not known."""
-    record = series_record(network)
-    coverage = 1.0 if includes_depthless else record["coverage"]
+    record = SeriesMetadata(network)
+    coverage = 1.0 if includes_depthless else record.coverage
     fraction_aside = measure_fraction_aside(network)
     traced, error = estimate_traced(coverage, measure_fraction_in_loops(network), fraction_aside)
-    record = record | {"length_error": error}
+    record.note(length_error=error)
 
     if reason := _explain_withholding(network, coverage, fraction_aside):
-        record["why_no_interval"] = reason
+        record.note(why_no_interval=reason)
     elif visible := visible_fraction_of(network):
-        record["found_fraction"] = float(visible * traced)
-    network.note(Series=record)
+        record.note(found_fraction=float(visible * traced))
 
 
 def measure_fraction_in_loops(network: DislocationNetwork) -> float:

@@ -13,7 +13,7 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
 from hyperspy_stereo.engines.multiview.recorded import ImageSet
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 # The entries with a value for each image. Those of the notes move if two files were exchanged.
@@ -78,10 +78,10 @@ def describe_reflections(
 
 def note_microscope(network: DislocationNetwork) -> None:
     """Copy the energy and the probe's angle of a series to where HyperSpy has them."""
-    record = series_record(network)
-    if "beam_energy" not in record:
+    record = SeriesMetadata(network)
+    if not record.has("beam_energy"):
         return
-    microscope = {"beam_energy": record["beam_energy"]}
-    if "convergence_angle" in record:
-        microscope["convergence_angle"] = record["convergence_angle"][0]
+    microscope = {"beam_energy": record.beam_energy}
+    if record.has("convergence_angle"):
+        microscope["convergence_angle"] = record.convergence_angle[0]
     network.provenance = network.provenance | {"Acquisition_instrument": {"TEM": microscope}}

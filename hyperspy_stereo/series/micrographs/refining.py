@@ -18,9 +18,10 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
-from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
 from hyperspy_stereo.records.doubts import reword
 from hyperspy_stereo.records.warning_classes import WarningLog, set_warnings, warnings_of
 from hyperspy_stereo.runtime.progress import stages
@@ -76,7 +77,7 @@ def refine_region(
             return log.added_to(_keep_lines_in(network, roi), "refine")
 
     by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))
-    warn_if_mispredicted(series_of(refined).prediction, series_record(refined)["names"])
+    warn_if_mispredicted(series_of(refined).prediction, SeriesMetadata(refined).names)
     if measured is not None:
         measured.set_in(refined)
     refined.note(sources=network.provenance["Stereo"].get("sources", []))
@@ -114,7 +115,8 @@ def _record_of_region(
     collection_angle: float | None,
 ) -> dict[str, Any]:
     """Return the record of a field with the arguments of the fit."""
-    record = {key: value for key, value in series_record(network).items() if key not in OF_GEOMETRY}
+    recorded = SeriesMetadata(network).to_dict()
+    record = {key: value for key, value in recorded.items() if key not in OF_GEOMETRY}
     if record["min_probability"] == MIN_PROBABILITY:  # the fit has a default of its own
         del record["min_probability"]
     if roi is not None:

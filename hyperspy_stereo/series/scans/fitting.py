@@ -14,7 +14,8 @@ from hyperspy_stereo.engines.joint_fit.placing import NoOverlapError
 from hyperspy_stereo.engines.joint_fit.result.estimates import warn_if_poor
 from hyperspy_stereo.engines.joint_fit.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
@@ -85,7 +86,7 @@ def reconstruct_scans(
     if network.series is not None:
         _judge_network(network, remarks)
         n_typed = sum(hint is not None for hint in chain(*typed))
-        network.note(Series=series_record(network) | {"are_indices_typed": n_typed >= 2})
+        SeriesMetadata(network).note(are_indices_typed=n_typed >= 2)
     if unused := name_image_arguments(notes, options):
         remarks.add(f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning)
     return network

@@ -7,9 +7,10 @@ from numbers import Real
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
-from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -40,6 +41,6 @@ def with_min_probability(network: DislocationNetwork, min_probability: float) ->
 
     result = network.replaced()
     result.burgers = burgers
-    result.note(Series=series_record(network) | {"min_probability": min_probability})
+    result.note(Series=SeriesMetadata(network).to_dict() | {"min_probability": min_probability})
     apply_conservation(result)
     return result

@@ -13,6 +13,7 @@ from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.crystallography.structure.doubtful import OF_LINE, find_doubtful_lines
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import (
@@ -20,7 +21,6 @@ from hyperspy_stereo.lines.series.record import (
     reflection_labels,
     scan_names,
     series_of,
-    series_record,
 )
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.inspector.crop_row import CropRow
@@ -212,10 +212,10 @@ def _name_recordings(lines: DislocationNetwork) -> tuple[list[str], list[str]]:
     reflections = reflection_labels(lines)
     prefix = "Image " if len(reflections) <= MAX_ROOMY_COLUMNS else ""
     names = [f"{prefix}{image_number(lines, index)}: {g}" for index, g in enumerate(reflections)]
-    record = series_record(lines)
-    if "tilt" not in record:
-        return names, record["names"]
-    conditions = zip(record["names"], record["zone_axis"], record["tilt"], strict=True)
+    record = SeriesMetadata(lines)
+    if not record.has("tilt"):
+        return names, list(record.names)
+    conditions = zip(record.names, record.zone_axis, record.tilt, strict=True)
     tooltips = [
         f"{name}{f', near {zone}' if zone else ''}, tilted by {tilt:.0f}° from the first"
         for name, zone, tilt in conditions

@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
-from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
 from hyperspy_stereo.series.reading.pixels import check_kind, image_of
@@ -63,15 +63,15 @@ def match_images(
     signals: Sequence[Signal2D] | str | Path, lines: DislocationNetwork
 ) -> tuple[list[Signal2D], np.ndarray]:
     """Return the signal of each image of a series, and the first image as it was given."""
-    record = series_record(lines)
+    record = SeriesMetadata(lines)
     if not isinstance(signals, Sequence | Path):
         raise TypeError(
-            f"Give the list of the {len(record['names'])} loaded images that reconstruct_series() "
+            f"Give the list of the {len(record.names)} loaded images that reconstruct_series() "
             "got, or their folder or acquisition table: network.inspect(images)."
         )
     detector_radius = 1.0
-    if record.get("collection_angle") and record.get("convergence_angle"):
-        detector_radius = record["collection_angle"] / np.ravel(record["convergence_angle"])[0]
+    if record.collection_angle and record.convergence_angle:
+        detector_radius = record.collection_angle / np.ravel(record.convergence_angle)[0]
     by_index, refusals, first = {}, [], np.zeros((0, 0))
     for number, signal in enumerate(open_images(signals)):
         try:
@@ -81,19 +81,19 @@ def match_images(
             refusals.append(f" One cannot be read: {refusal}")
             continue
         fingerprint = image_fingerprint(image)
-        for index, recorded in enumerate(record["fingerprints"]):
+        for index, recorded in enumerate(record.fingerprints):
             if is_same_image(fingerprint, recorded):
                 by_index[index] = signal
                 first = image if index == 0 else first
     missing = [
         f"{name} under g = {g}" if g else name
-        for index, (name, g) in enumerate(zip(record["names"], record["g"], strict=True))
+        for index, (name, g) in enumerate(zip(record.names, record.g, strict=True))
         if index not in by_index
     ]
     if missing:
         raise ValueError(
             f"None of the given images is what the series had as {', or as '.join(missing)}. Give "
-            f"all {len(record['names'])} images as reconstruct_series() got them, without binning "
+            f"all {len(record.names)} images as reconstruct_series() got them, without binning "
             f"or cropping them since.{''.join(refusals)}"
         )
     return [by_index[index] for index in sorted(by_index)], first
@@ -166,7 +166,7 @@ def _frame_of(
     )
     azimuth = series_of(lines, "inspect").azimuths[index]
     frame.note(
-        Crystal={"g": series_record(lines)["g"][index], "azimuth": azimuth},
+        Crystal={"g": SeriesMetadata(lines).g[index], "azimuth": azimuth},
         Series={
             "kind": "images",
             "corner": step * evidence.corner,

@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.series.chosen_area import Outline, Use, list_outlines
 from hyperspy_stereo.lines.series.depthless import has_depths, require_depths
 from hyperspy_stereo.lines.series.findings import Finding, list_set_aside
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import (
     Choice,
@@ -30,7 +31,6 @@ from hyperspy_stereo.lines.series.record import (
     recording_noun,
     scan_names,
     series_of,
-    series_record,
 )
 from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.records.provenance import stereo_entry, variable_name
@@ -496,8 +496,8 @@ def _with_images_of_matches(lines: DislocationNetwork) -> DislocationNetwork:
 
 
 def _warn_of_worse_match(lines: DislocationNetwork) -> None:
-    record = series_record(lines)
-    before, after = np.array([record["explained_before"], record["explained"]], float)
+    record = SeriesMetadata(lines)
+    before, after = np.array([record.explained_before, record.explained], float)
     worst = int(np.nan_to_num(before - after).argmax())
     if before[worst] - after[worst] > MAX_LOSS:
         warnings.warn(

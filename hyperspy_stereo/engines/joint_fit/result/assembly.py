@@ -20,8 +20,9 @@ from hyperspy_stereo.engines.refinement.curves import path_tangents
 from hyperspy_stereo.engines.refinement.result import match_of_fit
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.agreement import Agreement
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import Prediction
-from hyperspy_stereo.lines.series.record import is_in_fields, series_of, series_record
+from hyperspy_stereo.lines.series.record import is_in_fields, series_of
 
 N_SAMPLES = 24  # along each axis of the first scan, by which the shared volume is measured
 
@@ -62,7 +63,7 @@ def assemble_network(
         _fit_arrays=stored.arrays,
     )
     explained = [match.explained for match in matches]
-    network.note(Series=series_record(network) | {"explained": explained})
+    SeriesMetadata(network).note(explained=explained)
     return network
 
 

@@ -14,7 +14,8 @@ from hyperspy_stereo.engines.light_field.calibration import predicted
 from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.lines.density import MISSED_INVISIBLE
 from hyperspy_stereo.lines.line_set import LineSet
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 # Relative standard deviations of the thickness, with and without texture on the entrance face.
@@ -65,7 +66,7 @@ def estimate_quality(network: LineSet, visible_fraction: float) -> dict:
 
 def warn_if_poor(network: LineSet) -> bool:
     """Warn if much of a network is estimated to be missing or wrong; return whether it is."""
-    recall = series_record(network)["estimated_recall"]
+    recall = SeriesMetadata(network).estimated_recall or 0.0
     if recall < POOR_RECALL:
         warnings.warn(
             f"The scans together are estimated to give only {recall:.0%} of the length at the "

@@ -44,7 +44,7 @@ from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 NO_ANCHORS = np.zeros((0, 3))
@@ -279,8 +279,8 @@ def _check_stretch(network: LineSet, start: np.ndarray, end: np.ndarray) -> None
     assert network.scan_shape is not None  # these are lines of a scan
     step, units = network.view_geometry.scan_step, network.units
     size = step * np.array(network.scan_shape[::-1])
-    corner = np.array(series_record(network).get("corner", (0, 0)))
-    field = "fitted image" if "corner" in series_record(network) else "scan"
+    corner = np.array(SeriesMetadata(network).corner or (0, 0))
+    field = "fitted image" if SeriesMetadata(network).has("corner") else "scan"
     for position in (start, end):
         if (position > size + step).any() or (position < corner - MEETING_PX * step).any():
             raise ValueError(

@@ -37,7 +37,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
-from hyperspy_stereo.lines.series.record import Series, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.record import Series, is_by_geometry
 from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE, find_hidden_vectors
 from hyperspy_stereo.runtime.threads import in_threads
 
@@ -170,10 +170,10 @@ def assemble_segments(
     )
     from_pixels = inverse_pose(recordings.to_first / recordings.pixel_size)
     poses = recordings.poses @ np.vstack([from_pixels, [0, 0, 0, 1]])
-    record = series_record(network) | {"poses": poses.ravel()}
+    record = SeriesMetadata(network)
+    record.note(poses=poses.ravel())
     if recordings.foils:
-        record["reachable_g"] = np.ravel(list_reachable(recordings.foils)[:MAX_REACHABLE])
-    network.note(Series=record)
+        record.note(reachable_g=np.ravel(list_reachable(recordings.foils)[:MAX_REACHABLE]))
     if not kind_of(network).has_views:
         lines = [segment.points for segment in segments]
         trust = np.array([each.trust * np.ones(len(poses)) for each in segments])
@@ -268,7 +268,7 @@ def _add_judgement(network: LineSet, judgement: Judgement) -> None:
         has_g = series.reflections.any(axis=1)
         g_dot_b = series.reflections[has_g] @ series.candidates.T
         of_lines = pool_classes(of_lines, classes, judgement.verdicts[:, has_g], g_dot_b)
-        network.note(Series=series_record(network) | {"are_lines_threading": True})
+        SeriesMetadata(network).note(are_lines_threading=True)
     of_lines[:, find_hidden_vectors(network)] = 0
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
@@ -283,7 +283,7 @@ def _add_judgement(network: LineSet, judgement: Judgement) -> None:
         _verdicts=judgement.verdicts[line_index],
         _is_foreign=foreign.is_foreign[line_index].astype(np.uint8),
     )
-    network.note(Series=series_record(network) | {"foreign_fraction": foreign.fraction})
+    SeriesMetadata(network).note(foreign_fraction=foreign.fraction)
 
 
 def _weigh_verdicts(network: LineSet, judgement: Judgement) -> np.ndarray:

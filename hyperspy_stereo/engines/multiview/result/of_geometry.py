@@ -37,8 +37,9 @@ from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.findings import LOOPS, Finding, line_roles
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, line_verdicts
 from hyperspy_stereo.runtime.threads import in_threads
 
@@ -186,7 +187,7 @@ def network_of_geometry(
         segments += list_depthless_segments(geometry, posed, len(named.candidates))
     else:
         length = measure_depthless_length(geometry, posed)
-        template.note(Series=series_record(template) | {"length_without_depth_px": length})
+        SeriesMetadata(template).note(length_without_depth_px=length)
     network = assemble_on_images(template, segments, named.candidates, posed, None, findings)
     return drop_unseen_lines(network)
 

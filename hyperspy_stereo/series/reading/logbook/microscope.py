@@ -7,7 +7,7 @@ import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.optics import describe_optics, list_changes, name_illumination
 from hyperspy_stereo.series.reading.pixels import check_kind
@@ -28,18 +28,18 @@ ASK_FOR_CALIBRATION = (
 def reuse_calibration(earlier: Any, first: Signal2D, given: OperatorNotes) -> dict[str, Any]:
     """Return the arguments that an earlier result has settled, unless they are `given` anew."""
     network = load(Path(earlier)) if isinstance(earlier, str | os.PathLike) else earlier
-    record = series_record(network) if isinstance(network, DislocationNetwork) else {}
+    record = SeriesMetadata(network) if isinstance(network, DislocationNetwork) else None
     # A direction that was only fitted is open by 180°, and must not pass for a known one.
-    if "open" not in record or len(record["open"]) > 0:
+    if record is None or not record.has("open") or len(record.open) > 0:
         raise ValueError(
             "microscope must be the result of images that were reconstructed with a holder_axis, "
             "and with a pattern_rotation if they had patterns; or its .npz file. See 'The mirror "
             "image and the sign of g' in the manual."
         )
-    axis = record["holder_axis"]
-    settled = {"holder_axis": (axis, axis + 90 * record["beta_sign"])}
-    if given.patterns is not None and "pattern_rotation" in record:
-        settled["pattern_rotation"] = record["pattern_rotation"]
+    axis = record.holder_axis
+    settled: dict[str, Any] = {"holder_axis": (axis, axis + 90 * record.beta_sign)}
+    if given.patterns is not None and record.has("pattern_rotation"):
+        settled["pattern_rotation"] = record.pattern_rotation
     reused = {name: value for name, value in settled.items() if getattr(given, name) is None}
     if not reused:
         return {}
@@ -48,7 +48,7 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: OperatorNotes) -> di
     if not _check_optics(record, describe_optics(first, patterns, given.mode)):
         return {}
     _check_scan_rotation(record, read_scan_rotation(first), list(reused))
-    if "pattern_rotation" in reused and record.get("are_patterns_flipped"):
+    if "pattern_rotation" in reused and record.are_patterns_flipped:
         warnings.warn(
             "The patterns of the earlier series were mirrored against its images. Only tilts about "
             "two axes show that again. With one axis, reverse the rows of each pattern first.",
@@ -58,12 +58,12 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: OperatorNotes) -> di
     return reused
 
 
-def _check_optics(record: dict[str, Any], present: dict[str, Any]) -> bool:
+def _check_optics(record: SeriesMetadata, present: dict[str, Any]) -> bool:
     """Warn of changed settings, and return whether the calibration may still hold."""
-    earlier = record.get("optics", {})
+    earlier = record.optics
     changes = list(list_changes(earlier, present))
     illumination = present.get("illumination")
-    old_illumination = earlier.get("illumination") or name_illumination(record.get("mode"))
+    old_illumination = earlier.get("illumination") or name_illumination(record.mode)
     if illumination and old_illumination and illumination != old_illumination:
         if "illumination" in earlier:
             warnings.warn(
@@ -85,9 +85,9 @@ def _check_optics(record: dict[str, Any], present: dict[str, Any]) -> bool:
     return True
 
 
-def _check_scan_rotation(record: dict[str, Any], present: float | None, names: list[str]) -> None:
-    earlier = record.get("scan_rotation")
-    values = " and ".join(f"{name}={record[name]:.0f}" for name in names)
+def _check_scan_rotation(record: SeriesMetadata, present: float | None, names: list[str]) -> None:
+    earlier = record.scan_rotation
+    values = " and ".join(f"{name}={getattr(record, name):.0f}" for name in names)
     if relative_rotations([earlier, present]).any():
         raise ValueError(
             f"The microscope was calibrated at a scan rotation of {earlier:.4g}°, with {values}, "
