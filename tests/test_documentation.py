@@ -104,6 +104,10 @@ def cells_of_a_route(beginning: str, vectors: str) -> list[list[Cell]]:
 TOLERANCES = [RADIUS_PX, 100 * DEPTH_TOLERANCE]
 MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
 UNSEEN_FIGURES = [Cell(UNSEEN, "defects found"), Cell(UNSEEN, "agree")]
+# Tests of version 0.9.0 on images that are not at hand, which the detailed results quote in prose.
+UNSEEN_VECTORS, UNSEEN_FALSE_PERCENT = [9, 64], [17, 77]
+MARKED = [percent("none", "false fraction"), percent("three", "false fraction")]
+WORST_FOIL = percent("irradiated lamellae", RECALL, 1)
 # For each line with figures, in order and by some of its words: the sources of each of its cells.
 # A line of prose is one cell. A number is a constant of the benchmarks.
 REPEATED_CELLS = {
@@ -121,12 +125,12 @@ REPEATED_CELLS = {
             [percent(EIGHT_IMAGES, UNSIGNED)],
         ],
         "with ion damage": [
-            [percent(SPECIMENS, RECALL)],
+            [percent(SPECIMENS, RECALL), WORST_FOIL],
             [Cell(SPECIMENS, DEPTH_ERROR)],
             [percent(SPECIMENS, UNSIGNED)],
         ],
         "at one depth": [[percent(CHAIN, BASELINE)]],
-        "measured tilt series": [MEASURED_SERIES + UNSEEN_FIGURES],
+        "measured tilt series": [MEASURED_SERIES + UNSEEN_VECTORS + UNSEEN_FALSE_PERCENT + MARKED],
     },
     SUMMARY: {
         "Recall is the fraction": [TOLERANCES],
@@ -142,18 +146,29 @@ REPEATED_CELLS = {
         "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
         "`six micrographs": cells_of_a_route("20 own areas", SIGNED),
         "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
-        "aluminium tilt series": [[*MEASURED_SERIES, percent(FRAMES, BASELINE)]],
-        "own cross-validation": [
-            [Cell("six frames in reverse", "why cross-validation is undecided", (1,))]
-        ],
+        "Expect false lines": [UNSEEN_FALSE_PERCENT],
+        "three marks": [[*MARKED, percent("three", "true length lost")]],
+        "six unseen": [UNSEEN_VECTORS],
         "nine unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
-        "After tuning": [[Cell(TUNED, "defects found", (0,)), Cell(TUNED, "agree")]],
+        "After tuning": [
+            [
+                Cell(TUNED, "defects found", (0,)),
+                Cell(TUNED, "agree"),
+                Cell("lines reported before", "result"),
+                Cell("lines reported after", "result"),
+                Cell("after tuning, with answers", "agree"),
+            ]
+        ],
         "their authors state": [
             [
                 Cell(STATED, "defects found", (1,)),
                 Cell(STATED, "agree"),
                 Cell(STATED, "contradict"),
             ]
+        ],
+        "aluminium tilt series": [[*MEASURED_SERIES, percent(FRAMES, BASELINE)]],
+        "own cross-validation": [
+            [Cell("six frames in reverse", "why cross-validation is undecided", (1,))]
         ],
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
