@@ -52,6 +52,12 @@ folder = Path({str(DOCS.parent)!r}, "benchmark_data")
 images, given, _ = load_field(field_paths("development", 2, folder)[1])
 editor = reconstruct_series(images, **given).inspect(images).select(10)
 """
+ASK = """
+from hyperspy_stereo import datasets, reconstruct_series
+datasets.write_example("field")
+network = reconstruct_series("nickel_field", "Ni", holder_axis=123, pattern_rotation=25)
+editor = network.inspect("nickel_field")
+"""
 SCENES = (
     "[...document.querySelectorAll('canvas')]"
     ".filter(c => c.closest('.jupyter-widgets') && c.width > 300)"
@@ -77,6 +83,10 @@ def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
         run(page, number, 300)
     output = "document.querySelector('.jupyter-matplotlib')?.closest('.jp-OutputArea-output')"
     page.until(output)
+    if name == "question":
+        page.ask(f"{BUTTONS}.find(b => b.innerText.includes('Questions')).click()")
+        output = "document.querySelector('.stereo-keys')?.closest('.jp-OutputArea-output')"
+        page.until(output)
     time.sleep(6)
     # A palette would lose the greys of the image among the colours of the lines.
     pixels = np.rint(255 * settled(page, page.box(output))).astype(np.uint8)
@@ -115,6 +125,7 @@ def main() -> None:
             editor(browser, lab, [EDIT], "editor")
             editor(browser, lab, [INSPECT, "editor"], "inspector")
             editor(browser, lab, [INSPECT_SERIES, "editor"], "series_inspector")
+            editor(browser, lab, [ASK, "editor"], "question")
         finally:
             lab.close()
             browser.close()
