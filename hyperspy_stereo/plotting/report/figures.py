@@ -68,7 +68,8 @@ def micrograph_html(result: Any) -> str:
         if not has_depths(result):
             return _captioned(*_series_figure(result))
         caption = f"The first {recording_noun(result)} (left), and the lines on it (right)."
-        return _captioned(_first_recording(result), caption)
+        with rc_context({"savefig.bbox": "tight"}):  # a long legend reaches beyond the figure
+            return _captioned(_first_recording(result), caption)
     if getattr(result, "refocused_image", None) is not None:
         things = "numbered lines with their sense" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
