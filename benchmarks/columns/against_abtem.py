@@ -10,10 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-import abtem
 import numpy as np
-from ase import Atoms
-from ase.build import fcc110
 from skimage.transform import downscale_local_mean
 
 from benchmarks.columns.convergence import DETECTORS, FIELD, PIXEL, draw_particle, simulate_hrtem
@@ -28,11 +25,11 @@ CELLS = 2, 3  # of the slab, with two columns each
 
 def simulate_cross_sections(element: str) -> np.ndarray:
     """Return abTEM's cross-sections of 1 to `N_ATOMS` atoms along [110]."""
-    settings, projection, rng = (
-        DETECTORS[element],
-        projected(crystal(element)),
-        np.random.default_rng(0),
-    )
+    import abtem
+    from ase.build import fcc110
+
+    settings, projection = DETECTORS[element], projected(crystal(element))
+    rng = np.random.default_rng(0)
     slab = fcc110(element, (*CELLS, 2 * N_ATOMS), a=np.sqrt(2) * projection.spacing)
     slab.cell[2, 2] = N_ATOMS * projection.spacing
     slab.positions[:, 2] += projection.spacing / 4
@@ -59,15 +56,19 @@ def simulate_cross_sections(element: str) -> np.ndarray:
     return total / N_WAVES * box.prod() / (2 * np.prod(CELLS))
 
 
-def build_potential(atoms: Atoms, shape: tuple, thickness: float, **options: Any) -> Any:
+def build_potential(atoms: Any, shape: tuple, thickness: float, **options: Any) -> Any:
     """Return the slices of the potential of some atoms."""
-    return abtem.Potential(atoms, gpts=shape, slice_thickness=thickness, **options).build(
-        lazy=False
-    )
+    import abtem
+
+    potential = abtem.Potential(atoms, gpts=shape, slice_thickness=thickness, **options)
+    return potential.build(lazy=False)
 
 
 def image_ceria() -> np.ndarray:
     """Return abTEM's image of the particle of `simulate_hrtem`."""
+    import abtem
+    from ase import Atoms
+
     particle, optics = draw_particle("CeO2"), Optics()
     positions = particle.atoms - (HRTEM_GRID_ANGSTROM / 2, HRTEM_GRID_ANGSTROM / 2, 0)
     positions[:, 2] += 0.1 - positions[:, 2].min()
@@ -90,6 +91,8 @@ def image_ceria() -> np.ndarray:
 
 
 def main() -> None:
+    import abtem
+
     abtem.config.set({"fft": "numpy"})
     print(f"abTEM {abtem.__version__}")
     own, other = simulate_hrtem(), image_ceria()

@@ -147,8 +147,9 @@ def stripe_weights(power: np.ndarray, kx: np.ndarray, ky: np.ndarray) -> np.ndar
     return np.minimum(MAX_STRIPE_POWER * usual / np.maximum(power, 1e-30), 1).astype(np.float32)
 
 
-def part_with_most_contrast(views: np.ndarray, side: int = PART_PX) -> np.ndarray:
+def part_with_most_contrast(views: np.ndarray, side: int | None = None) -> np.ndarray:
     """Return views (V, Ny, Nx) whole, or of large ones the square that shows most."""
+    side = side or PART_PX
     if max(views.shape[1:]) <= side:
         return views
     groups = np.array_split(views, min(len(views), 16))

@@ -153,9 +153,8 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
 def _warn_of_chosen_indices(network: LineSet) -> None:
     """Warn if a load refers to one of several equivalent indexings that the user did not choose."""
     record = SeriesMetadata(network)
-    if record.are_indices_typed or (
-        record.are_indices_typed is None and record.indexed_by == "notes"
-    ):
+    is_typed = record.are_indices_typed
+    if is_typed or (is_typed is None and record.indexed_by == "notes"):
         return
     first = next(index for index, g in enumerate(record.g) if g)
     warnings.warn(

@@ -240,7 +240,7 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
 def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     """Return sentences on when a Burgers vector is given, and on what its sign rests."""
     record = SeriesMetadata(network)
-    open_questions = record.open or []
+    open_questions = record.open
     on_signs = open_questions or [
         f"The signs of b and the handedness of the network {describe_handedness(network)}."
     ]
