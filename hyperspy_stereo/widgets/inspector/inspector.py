@@ -105,6 +105,7 @@ class Inspector(Editor):
     """
 
     _tools = TOOLS
+    _can_sort = False  # whether it has marks, names and questions
     _why_not_refined = ""  # if no lines can be refined on these recordings
 
     def __init__(

@@ -118,7 +118,8 @@ class Panel:
         self.table = LineList(list_size, inspector.select)
         select_hint = SELECT_HINT if self._has_depths else "Click a line in the image or the table."
         self._hints = {"select": select_hint + is_series * SERIES_HINT}
-        self.status = _text(self._hints["select"], STATUS_HEIGHT_PX - is_series * SORTING_ROW_PX)
+        status_height = STATUS_HEIGHT_PX - inspector._can_sort * SORTING_ROW_PX
+        self.status = _text(self._hints["select"], status_height)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
         self._facts = _text("", PROOF_HEIGHT_PX)
 
@@ -147,7 +148,7 @@ class Panel:
         self.room = Room()
         self.room.observe(lambda _: self._fill_room(), "size")
         tools = self._tool_bar()
-        if is_series:
+        if inspector._can_sort:
             tools = widgets.VBox([tools, self._build_sorting()]).add_class("stereo-compact")
         self._middle = widgets.VBox([self._lines_pane])
         rows = [style, tools, self.status, self._middle, self._below, self.room]
@@ -234,8 +235,9 @@ class Panel:
             self._below.layout.display = "none" if self.question_pane.asks_for_points else None
         else:
             self._refresh_lines()
-        if self.series_bar is not None and self.sorting_bar is not None:
+        if self.series_bar is not None:
             self.series_bar.refresh()
+        if self.sorting_bar is not None:
             self.sorting_bar.refresh(len(cast("SeriesInspector", self._inspector).questions))
 
     def _refresh_lines(self) -> None:

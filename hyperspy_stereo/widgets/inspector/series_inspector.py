@@ -93,6 +93,7 @@ class SeriesInspector(Inspector):
     """
 
     _tools = TOOLS | SORTING_TOOLS
+    _can_sort = True
 
     def __init__(
         self,
