@@ -63,7 +63,7 @@ def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
     network, _, comparison = faulted
     assert comparison.count_sheets()["faults found"] >= 1
     assert set(network.fault_table().query("kind == 'fault'")["status"]) == {"candidate"}
-    assert "fault candidates" in str(network)
+    assert "stacking fault" not in str(network)  # until the user confirms one
     is_partial = (network.contrast_table()["kind"] == "partial").to_numpy()
     assert is_partial.any()
     assert np.isnan(network.burgers[is_partial[network.line_index]]).all()
@@ -99,7 +99,7 @@ def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
 def test_the_report_names_what_was_set_aside(faulted, tmp_path):
     network, _, _ = faulted
     network.report(tmp_path / "report.html")
-    assert "fault or boundary fringes" in (tmp_path / "report.html").read_text("utf-8")
+    assert "bands of fringes" in (tmp_path / "report.html").read_text("utf-8")
 
 
 def test_a_seam_of_the_camera_is_set_aside_unless_it_is_wanted():
