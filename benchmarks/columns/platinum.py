@@ -14,7 +14,7 @@ from hyperspy_stereo.simulation.crystallite import random_crystallite
 
 FIELD, STEP = 22.0, 0.25  # Angstrom
 SEED = 479
-N_SCANS = 4  # in one, the frozen vibrations scatter the cross-sections by 7 %
+N_SCANS = 4  # in one, the frozen vibrations scatter the cross-sections
 
 if __name__ == "__main__":
     platinum = projected(crystal("Pt"))

@@ -65,7 +65,7 @@ def cross_sections(
         Largest number of atoms.
     waves : int
         Directions within the probe, each with its own thermal displacements. The error
-        falls with the square root of it, and is under 1 % for 32.
+        falls with the square root of it, and is up to 2 % for 32.
     side : float
         Smallest side of the simulated slab, Angstrom.
     seed : int

@@ -64,9 +64,9 @@ def _radial_spectrum(element: str, beam_energy: float) -> tuple[np.ndarray, np.n
     gamma = 1 + 1e3 * beam_energy * e / (m_e * c**2)
     amplitudes = 10 * form_factor(element, 100 * frequencies**2)
     phase = _hankel(gamma * wavelength(beam_energy) * amplitudes, frequencies)
-    spectrum = _hankel(np.cos(phase) - 1, RADII_ANGSTROM) + 1j * _hankel(
-        np.sin(phase), RADII_ANGSTROM
-    )
+    real = _hankel(np.cos(phase) - 1, RADII_ANGSTROM)
+    imaginary = _hankel(np.sin(phase), RADII_ANGSTROM)
+    spectrum = real + 1j * imaginary
     is_accurate = frequencies > 1e-2  # below it the spectrum is constant, and the transform rings
     return frequencies[is_accurate], spectrum[is_accurate]
 

@@ -23,10 +23,10 @@ def choose_links(
     limit = unlinked_cost if np.isfinite(unlinked_cost) else 1 + costs[candidates].sum()
     # Each old object may also go to a column of its own. A weight of 0 would be no edge.
     weights = 1 + np.append(costs[candidates] / limit, np.ones(n_rows))
-    own = np.arange(n_rows)
+    unlinked = np.arange(n_rows)
     edges = (
-        np.append(rows, own).astype(np.int32),
-        np.append(columns, n_columns + own).astype(np.int32),
+        np.append(rows, unlinked).astype(np.int32),
+        np.append(columns, n_columns + unlinked).astype(np.int32),
     )
     _, partners = min_weight_full_bipartite_matching(sparse.csr_array((weights, edges)))
     return candidates[partners[rows] == columns]

@@ -69,8 +69,8 @@ class LineEvidence(NamedTuple):
 
     def allows(self, azimuth: float) -> bool:
         """Return whether the lines allow an azimuth, or its opposite."""
-        own = self.log_likelihood(np.array([azimuth, azimuth + 180])).max()
-        return bool(self.log_likelihood(AZIMUTHS_DEG).max() - own < MAX_LOG_RATIO)
+        of_azimuth = self.log_likelihood(np.array([azimuth, azimuth + 180])).max()
+        return bool(self.log_likelihood(AZIMUTHS_DEG).max() - of_azimuth < MAX_LOG_RATIO)
 
 
 def try_rotations(
