@@ -23,6 +23,7 @@ from hyperspy_stereo.files.writing import (
     write_file,
 )
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of
 
 if TYPE_CHECKING:
@@ -352,13 +353,13 @@ def print_result(result: Result) -> None:
         print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
     if network.series is not None:
         table = network.line_table()
-        record = network.provenance["Stereo"]["Series"]
-        print_row("reflections", ", ".join(label or "unknown" for label in record["g"]))
-        if "mode" in record:
-            modes = dict.fromkeys(zip(record["mode"], record["mode_source"], strict=True))
+        record = SeriesMetadata(network)
+        print_row("reflections", ", ".join(label or "unknown" for label in record.g))
+        if record.mode:
+            modes = dict.fromkeys(zip(record.mode, record.mode_source, strict=True))
             print_row("mode", ", ".join(f"{mode} ({source})" for mode, source in modes))
-        if "why_unrefined" in record:
-            print_row("contrast", f"not fitted, because {record['why_unrefined']}")
+        if record.why_unrefined:
+            print_row("contrast", f"not fitted, because {record.why_unrefined}")
         if network.series.agreement is not None:
             print_row("tilt check", describe_agreement(network.series.agreement))
         if network.series.prediction is not None:

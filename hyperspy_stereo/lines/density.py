@@ -83,9 +83,13 @@ def has_measured_volume(network: LineSet) -> bool:
 
 def visible_fraction_of(network: LineSet) -> float | None:
     """Return the fraction of all lines that the reflections of a network show, if known."""
+    series = SeriesMetadata(network)
     stereo = network.provenance.get("Stereo", {})
-    record = stereo.get("Series") or stereo.get("Refinement") or stereo.get("Crystal") or {}
-    visible = record.get("visible_fraction", 0)
+    if series.is_recorded:
+        visible = series.visible_fraction
+    else:
+        record = stereo.get("Refinement") or stereo.get("Crystal") or {}
+        visible = record.get("visible_fraction", 0)
     return visible if visible >= MIN_VISIBLE_FRACTION else None
 
 

@@ -23,6 +23,7 @@ from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.lines.density import has_fitted_faces
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import stored_part
 from hyperspy_stereo.lines.series.record import depths_to_show, first_image, fitted_pixel_size
@@ -61,6 +62,7 @@ from hyperspy_stereo.plotting.style import (
     plain_style,
     png_of,
 )
+from hyperspy_stereo.records.provenance import stereo_entry
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:
@@ -398,8 +400,9 @@ def _searched_field(network: DislocationNetwork) -> tuple[tuple[int, int] | None
 
 def _foil_slope(network: DislocationNetwork) -> np.ndarray:
     """Return the depth of the foil per x and y of a network, if a fit has recorded it."""
-    stereo = network.provenance.get("Stereo", {})
-    in_scan = stereo.get("Series", stereo.get("Refinement", {})).get("foil_slope", (0.0, 0.0))
+    series = SeriesMetadata(network)
+    of_one_scan = stereo_entry(network, "Refinement", "foil_slope", default=(0.0, 0.0))
+    in_scan = np.array(series.foil_slope if series.is_recorded else of_one_scan)
     return in_scan @ network.to_scan[:, :2] / affine_scale(network.to_scan)
 
 

@@ -37,7 +37,8 @@ def describe_signs(network: LineSet) -> str:
     if "Reflections" in stereo:
         is_fitted = stereo["Reflections"].get("signed")
     else:
-        is_fitted = "Series" in stereo or stereo.get("Refinement", {}).get("applied")
+        is_refined = stereo.get("Refinement", {}).get("applied")
+        is_fitted = is_refined or SeriesMetadata(network).is_recorded
     if not is_fitted:
         return "Signs of b are consistent at junctions; their common sign was not measured."
     if doubts := _find_doubts(network):

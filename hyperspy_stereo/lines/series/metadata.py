@@ -144,6 +144,11 @@ class SeriesMetadata:
     are_lines_threading = Entry[bool](False, "whether most lines run along a hexagonal c axis")
     why_no_interval = Entry[str | None](None, "why the density of all lines is withheld")
 
+    @property
+    def is_recorded(self) -> bool:
+        """Whether the network comes from a series."""
+        return stereo_entry(self.network, "Series") is not None
+
     def has(self, name: str) -> bool:
         """Return whether an entry is recorded, and not only implied."""
         return stereo_entry(self.network, "Series", name) is not None

@@ -13,6 +13,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS, Agreement
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.report.miller import plane_text
@@ -46,7 +47,7 @@ def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
     limits = MARGIN * np.abs([depths.by_scan, depths.by_tilt]).max(initial=MIN_LIMIT_NM)
     limits = np.array([-limits, limits])
     shrinking = (MANY_POINTS / max(len(depths.scan), MANY_POINTS)) ** 0.4
-    for number, g in enumerate(network.metadata.Stereo.Series.g):
+    for number, g in enumerate(SeriesMetadata(network).g):
         is_of_scan = depths.scan == number
         ax.plot(
             depths.by_tilt[is_of_scan],

@@ -17,6 +17,7 @@ from matplotlib.image import imsave
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
@@ -232,14 +233,14 @@ def series_matches_html(network: Any) -> str:
             "the noise that is explained."
         )
         numbers = [image_number(network, index) for index in range(len(matches))]
-        draw_image_matches(figure, matches, network.metadata.Stereo.Series.g, numbers)
+        draw_image_matches(figure, matches, SeriesMetadata(network).g, numbers)
         return _captioned(figure, caption)
     caption = (
         "Each scan at the incidence with the strongest contrast, and what the one fitted network "
         "gives for it. The percentage is the contrast above the noise that is explained at all "
         "incidences."
     )
-    draw_series_matches(figure, matches, network.metadata.Stereo.Series.g)
+    draw_series_matches(figure, matches, SeriesMetadata(network).g)
     return _captioned(figure, caption)
 
 

@@ -9,6 +9,7 @@ from hyperspy_stereo.lines.density import has_measured_volume, visible_fraction_
 from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.summaries import html_table
 from hyperspy_stereo.records.warning_classes import warnings_of
 
@@ -49,10 +50,10 @@ OF_THE_VERDICT = (
 def describe_specimen(result: Any) -> str:
     """Return the material, the beam energy and the date of a recording, if they are known."""
     record = result.provenance
-    general, stereo = record.get("General", {}), record.get("Stereo", {})
+    general = record.get("General", {})
     frame = getattr(result, "crystal_frame", None)
     energy = record.get("Acquisition_instrument", {}).get("TEM", {}).get("beam_energy")
-    energy = stereo.get("Series", {}).get("beam_energy", energy)
+    energy = SeriesMetadata(result).beam_energy or energy
     parts = [
         general.get("title"),
         None if frame is None else frame.name,

@@ -58,13 +58,14 @@ CITATION = re.compile(rf"\[({'|'.join(WORKS)})\]")  # in a sentence, such as [un
 def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
     """Return the paragraphs and their references; `things` are "Dislocations" or "Particles"."""
     stereo = result.provenance.get("Stereo", {})
+    series = SeriesMetadata(result)
     version, edits = stereo.get("version"), stereo.get("edits", [])
     n_before_fit = stereo.get("Refinement", {}).get("edits_before", 0)
     of_data = [
         f"The data were analysed with hyperspy_stereo {version} [1], an extension of HyperSpy "
         "[hyperspy].",
         *([DEVELOPMENT] if ".dev" in str(version) else []),
-        *_scan(stereo),
+        *_scan(stereo, series),
     ]
     if kind_of(result).oriented_by == "notes":
         paragraphs = [
@@ -78,13 +79,13 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
             *_views(result, stereo),
             *_detection(stereo, things),
             *_depths(result, stereo),
-            *_selection(stereo, result.units),
+            *_selection(stereo, series, result.units),
         ]
         paragraphs = [
             of_data,
             of_lines,
-            [*_before_last_fit(stereo, edits[:n_before_fit]), *_refinement(stereo)],
-            [*_burgers_vectors(stereo), *describe_series(stereo)],
+            [*_before_last_fit(stereo, edits[:n_before_fit]), *_refinement(stereo, series)],
+            [*_burgers_vectors(stereo), *describe_series(series)],
             describe_check(result),
         ]
     paragraphs += [
@@ -98,7 +99,7 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
     return text, [package, *(WORKS[key] for key in cited)]
 
 
-def _scan(stereo: dict[str, Any]) -> list[str]:
+def _scan(stereo: dict[str, Any], series: SeriesMetadata) -> list[str]:
     """Return sentences on a 4D-STEM scan, its cleaning and its calibration."""
     disc = stereo.get("Disc", {})
     if "mrad_per_px" not in disc:
@@ -106,9 +107,9 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
     rows, columns = stereo["scan_shape"]
     fitted_to = "patterns recorded in vacuum" if "vacuum" in disc else "the mean pattern"
     used = f"One 4D-STEM scan of {columns} × {rows} positions was used"
-    if (series := stereo.get("Series")) is not None:
+    if series.is_recorded:
         used = (
-            f"One area was recorded by 4D-STEM in {len(series['g'])} scans, each treated as "
+            f"One area was recorded by 4D-STEM in {len(series.g)} scans, each treated as "
             f"follows. The values are those of the first, of {columns} × {rows} positions"
         )
     sentences = [
@@ -255,7 +256,7 @@ def _depths(result: Any, stereo: dict[str, Any]) -> list[str]:
     ]
 
 
-def _selection(stereo: dict[str, Any], units: str) -> list[str]:
+def _selection(stereo: dict[str, Any], series: SeriesMetadata, units: str) -> list[str]:
     """Return sentences on which lines or points were kept."""
     settings = stereo.get("Reconstruction", {})
     if "min_confidence" not in settings:
@@ -285,7 +286,7 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     )
     if "gain" in stereo.get("Denoising", {}):  # neither the halves nor the estimates hold
         return [f"{traced}."]
-    if "Series" in stereo:  # the estimates are those of the first scan alone
+    if series.is_recorded:  # the estimates are those of the first scan alone
         return [f"{traced}."]
     if "estimated_recall" in settings:
         halves = (
@@ -320,12 +321,14 @@ def _before_last_fit(stereo: dict[str, Any], edits: list[str]) -> list[str]:
     return sentences + _edits(edits[n_told:])
 
 
-def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
+def edits_and_fits(result: Any) -> list[str]:
     """Return the edits of a result with its fits among them, in their order; none without edits."""
+    stereo = result.provenance.get("Stereo", {})
+    series = SeriesMetadata(result)
     steps = list(stereo.get("edits", []))
-    if steps and (series := stereo.get("Series")) is not None:
-        for n_edits in reversed(series.get("refits", [])):
-            steps.insert(int(n_edits), f"refine: fitted to all {series.get('kind', 'scans')}")
+    if steps and series.is_recorded:
+        for n_edits in reversed(series.refits):
+            steps.insert(int(n_edits), f"refine: fitted to all {series.kind}")
     elif steps and (last := stereo.get("Refinement")) is not None:
         fits = [*last.get("earlier_fits", []), (last.get("edits_before", 0), last["explained"])]
         for n_edits, explained in reversed(fits):
@@ -333,7 +336,7 @@ def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
     return steps
 
 
-def _refinement(stereo: dict[str, Any]) -> list[str]:
+def _refinement(stereo: dict[str, Any], series: SeriesMetadata) -> list[str]:
     """Return sentences on the fit of dynamical contrast to the scan."""
     if (fit := stereo.get("Refinement")) is None:
         return []
@@ -359,7 +362,7 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
         f"The fit moved the lines{split} with a preference for slip planes, and located the exit "
         f"surface of the foil{slab}.",
         *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
-        *([] if "Series" in stereo else [assigned]),
+        *([] if series.is_recorded else [assigned]),
     ]
 
 

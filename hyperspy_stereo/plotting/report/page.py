@@ -157,7 +157,7 @@ def _record_sections(result: Any, things: str) -> dict[str, str]:
         "Calibration and cleaning of the scan": _scan_section(result, record),
         "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
         "What to cite": _numbered(references),
-        "Edits": _numbered(edits_and_fits(record.get("Stereo", {}))),
+        "Edits": _numbered(edits_and_fits(result)),
         "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
     }
 

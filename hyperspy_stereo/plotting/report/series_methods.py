@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -13,43 +14,43 @@ from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.records.summaries import format_explained
 
 
-def describe_series(stereo: dict[str, Any]) -> list[str]:
+def describe_series(series: SeriesMetadata) -> list[str]:
     """Return sentences on how the lines of several scans became one network."""
-    if (series := stereo.get("Series")) is None:
+    if not series.is_recorded:
         return []
-    tilts = " and ".join(f"{tilt:.0f}°" for tilt in series["tilt"][1:])
-    explained = ", ".join(map(format_explained, series["explained"]))
+    tilts = " and ".join(f"{tilt:.0f}°" for tilt in series.tilt[1:])
+    explained = ", ".join(map(format_explained, series.explained))
     return [
-        f"The reflections were g = {', '.join(series['g'])}, with tilts of {tilts} from the first "
+        f"The reflections were g = {', '.join(series.g)}, with tilts of {tilts} from the first "
         f"scan; of their contrast, the fits explained: {explained}.",
         "Scan rotation and flip were fitted to all scans together, and their orientations were "
         "given one indexing.",
-        *(_joint_fit(series) if "split_width_nm" in series else _merged_scans(series)),
+        *(_joint_fit(series) if series.has("split_width_nm") else _merged_scans(series)),
     ]
 
 
-def _joint_fit(series: dict[str, Any]) -> list[str]:
-    width = series["split_width_nm"]
+def _joint_fit(series: SeriesMetadata) -> list[str]:
+    width = series.split_width_nm
     cores = f"partials {width:g} nm apart" if width else "undissociated cores"
-    faces = "with" if series["relaxed_faces"] else "without"
-    names = np.array(["entrance", "exit"])[series.get("faces_by_texture", [False, False])]
+    faces = "with" if series.relaxed_faces else "without"
+    names = list(compress(("entrance", "exit"), series.faces_by_texture))
     listed = " and the ".join(names)
     by_texture = f"Surface texture, matched between the scans, gave the {listed} surface."
     return [
-        *([by_texture] if len(names) else []),
+        *([by_texture] if names else []),
         "The lines of the scans were registered, triangulated and merged. One network, one foil "
         "and the pose of each scan were then fitted to the contrast of all scans, including those "
         f"with g·b = 0, with {cores} and {faces} image dislocations at the surfaces; missing lines "
         "were sought in the residual.",
-        f"The contrast was that of the systematic row of each g in {series['crystal']}, with many "
+        f"The contrast was that of the systematic row of each g in {series.crystal}, with many "
         "beams, isotropic elasticity and the column approximation [contrast].",
         "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
         "under conservation of b. A vector is given if its probability, calibrated on simulated "
-        f"series, is {series['min_probability']:.0%} or more.",
+        f"series, is {series.min_probability:.0%} or more.",
     ]
 
 
-def _merged_scans(series: dict[str, Any]) -> list[str]:
+def _merged_scans(series: SeriesMetadata) -> list[str]:
     """Return the method of results that version 0.4 has saved."""
     return [
         "The lines of the scans were registered, triangulated where several showed them, merged, "
@@ -57,7 +58,7 @@ def _merged_scans(series: dict[str, Any]) -> list[str]:
         "Signed Burgers vectors (FS/RH) were assigned from the fitted contrast, from where the "
         "U-Net did and did not see a line, from glide planes and from their conservation at "
         "junctions, where one had a probability, calibrated on simulated series, of "
-        f"{series['min_probability']:.0%} or more.",
+        f"{series.min_probability:.0%} or more.",
     ]
 
 
@@ -102,7 +103,7 @@ def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
         if len(chosen := np.unique(labels[choices_of(result.series) == choice])):
             listed = ", ".join(map(str, chosen))
             sentences.append(text.format(f"line{'s' * (len(chosen) > 1)} {listed}"))
-    if refits := stereo.get("Series", {}).get("refits"):
+    if refits := SeriesMetadata(result).refits:
         is_last = refits[-1] == len(stereo.get("edits", []))
         sentences.append(
             f"{'Finally' if is_last else f'After {refits[-1]} of the edits'}, the lines were "

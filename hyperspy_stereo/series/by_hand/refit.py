@@ -299,7 +299,7 @@ def _describe_arms(
 ) -> list[Segment]:
     """Return the segment of each arm, which was one of some `stretches` of the network before."""
     series = series_of(before, "refine")
-    min_probability = before.metadata.Stereo.Series.min_probability
+    min_probability = SeriesMetadata(before).min_probability
     cores = state.scans[0].cores
     calibration = image_calibration() if cores is None else cores.cores.calibration
     probability = vector_probabilities(state, evidence, calibration, is_fixed)

@@ -32,6 +32,7 @@ from hyperspy_stereo.engines.multiview.reconstruction import warn_of_placement
 from hyperspy_stereo.engines.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.engines.refinement.image_model import ImageModel
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
@@ -126,7 +127,7 @@ def finish_fit(
     """Return the network of a fit, and warn of its doubts; the record is that of all images."""
     record = {"min_probability": MIN_PROBABILITY} | record
     network = as_network(fit, record, image_calibration(), zero_depth)
-    _warn_of_doubts(fit, network.provenance["Stereo"]["Series"])
+    _warn_of_doubts(fit, SeriesMetadata(network))
     warn_of_foreign_lines(network)
     warn_of_one_zone([scan.vectors.orientation for scan in fit.state.scans])
     if fit.area.orientations.open_rivals:
@@ -193,7 +194,7 @@ def _deviation_mrad(scan: PlacedScan) -> float:
     return 1e3 * (scan.model.tilt_from_band - scan.bragg_angle)
 
 
-def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
+def _warn_of_doubts(fit: ImageFit, record: SeriesMetadata) -> None:
     if not fit.has_face.any():
         warnings.warn(
             "The surfaces of the foil show no texture, so that only the lines give the shifts and "
@@ -205,12 +206,10 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
     explained, doubts = mean_explained(fit.state), []
     if explained < MIN_EXPLAINED:
         doubts.append(f"it explains only {explained:.0%} of the contrast")
-    if record["coverage"] < MIN_COVERAGE:
-        doubts.append(
-            f"it contains only {record['coverage']:.0%} of the lines that the images show"
-        )
-    if record["confirmation"] < MIN_CONFIRMATION:
-        doubts.append(f"only {record['confirmation']:.0%} of its length shows in three images")
+    if record.coverage < MIN_COVERAGE:
+        doubts.append(f"it contains only {record.coverage:.0%} of the lines that the images show")
+    if record.confirmation is not None and record.confirmation < MIN_CONFIRMATION:
+        doubts.append(f"only {record.confirmation:.0%} of its length shows in three images")
     if doubts:
         warnings.warn(
             f"Much of the network may be missing or at a wrong depth: {', and '.join(doubts)}. "

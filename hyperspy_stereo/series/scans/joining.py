@@ -38,6 +38,7 @@ from hyperspy_stereo.engines.refinement.result import POOR_MATCH
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.progress import counted, stages, watched_by
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
@@ -216,7 +217,7 @@ def as_network(
             ],
             "scan_rotation": [record["scan_rotation"] for record in records],
             "scan_rotation_sigma": [record.get("scan_rotation_sigma") for record in records],
-            **network.provenance["Stereo"]["Series"],
+            **SeriesMetadata(network).to_dict(),
             **estimate_thickness(state.scans[0], own_lines[0], bool(fit.has_face[ENTRANCE])),
             **estimate_quality(network, visible),
             "faces_by_texture": fit.has_face.tolist(),

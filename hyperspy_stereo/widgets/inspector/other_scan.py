@@ -12,6 +12,7 @@ from hyperspy_stereo.engines.light_field.by_hand.change import Change, from_scan
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.series.depthless import lacks_depth
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import (
     inverse_pose,
     measure_offsets,
@@ -68,16 +69,16 @@ def index_in_series(
     lines: DislocationNetwork, scan: Diffraction4DStereo, show_progressbar: bool | None
 ) -> int | None:
     """Recognise a scan of a series, and give it the angle that it had there; None for any other."""
-    record = lines.provenance.get("Stereo", {}).get("Series", {})
-    if lines.series is None or "fingerprints" not in record:
+    record = SeriesMetadata(lines)
+    if lines.series is None or not record.fingerprints:
         return None
     own_angle = scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
     angle = own_angle or lines.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
     if not scan.metadata.has_item(scan_state.DISC):
         scan.calibrate_disc(angle, show_progressbar=show_progressbar)
     index = find_scan(lines, image_fingerprint(bright_field_of(scan)))
-    if index and own_angle is None and "convergence_angle" in record:
-        scan_state.write_convergence_angle(scan, record["convergence_angle"][index])
+    if index and own_angle is None and record.has("convergence_angle"):
+        scan_state.write_convergence_angle(scan, record.convergence_angle[index])
     return index
 
 
@@ -100,7 +101,7 @@ def other_scan_of(
         own = scan.reconstruct(defocus_sign=sign, show_progressbar=show_progressbar, **settings)
     if own.units != lines.units:
         own = own.rescale(units=lines.units)
-    g = lines.metadata.Stereo.Series.g[index]
+    g = SeriesMetadata(lines).g[index]
     own.note(Crystal={"g": g, "azimuth": lines.series.azimuths[index]})
     return OtherScan.of(lines, index, own)
 
@@ -117,12 +118,12 @@ def _pose_in_px(lines: DislocationNetwork, index: int) -> np.ndarray:
 def _restore_camera(scan: Diffraction4DStereo, lines: DislocationNetwork, index: int) -> None:
     """Give a scan that was loaded anew the rotation and the flip that it had in its series."""
     stereo = lines.provenance["Stereo"]
-    series = stereo["Series"]
-    if "scan_rotation" in series:  # earlier files lack it, and it is measured again
+    series = SeriesMetadata(lines)
+    if series.has("scan_rotation"):  # earlier files lack it, and it is measured again
         scan_state.write(
             scan,
-            scan_rotation=series["scan_rotation"][index],
-            scan_rotation_sigma=series["scan_rotation_sigma"][index],
+            scan_rotation=series.scan_rotation[index],
+            scan_rotation_sigma=series.scan_rotation_sigma[index],
             scan_flip=stereo["scan_flip"],
             scan_flip_source=stereo["scan_flip_source"],
         )
