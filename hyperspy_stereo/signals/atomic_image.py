@@ -19,7 +19,7 @@ from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.image.noise.film_frames import FrameSurvey, survey_frames
+from hyperspy_stereo.image.noise.film_frames import FrameSurvey, measure_frames
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     RecordedWarning,
@@ -123,7 +123,8 @@ class AtomicImage(SafeSaving, Signal2D):
         n_frames = max(series.axes_manager.navigation_size, 1)
         survey = FrameSurvey(np.ones(1, bool))
         if n_frames > 1:
-            survey = survey_frames(_read_frames(series, show), is_bright_field=False)
+            statistics = measure_frames(_read_frames(series, show))
+            survey = statistics.survey(is_bright_field=False)
         first = frame_of(series, int(survey.is_whole.argmax()))
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
         _checks.has_contrast(first, "The image")
@@ -133,7 +134,7 @@ class AtomicImage(SafeSaving, Signal2D):
                 "spacing= is for dark-field images: leave it out, or say mode='HAADF'."
             )
         if n_frames > 1 and mode == "HRTEM":
-            survey = survey_frames(_read_frames(series, show), is_bright_field=True)
+            survey = statistics.survey(is_bright_field=True)
         _warn_of_frames(survey)
         if add is None:
             add = self._frames_to_add(first, pixel, mode, spacing)

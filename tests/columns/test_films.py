@@ -9,7 +9,7 @@ from hyperspy_stereo import ImageQualityWarning
 from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.datasets import example_atoms
-from hyperspy_stereo.image.noise.film_frames import survey_frames
+from hyperspy_stereo.image.noise.film_frames import measure_frames, survey_frames
 
 
 def follow(counts, sigma, seed=0):
@@ -92,6 +92,14 @@ def test_blank_unfinished_and_repeated_frames_are_recognised():
     assert repeated.lag == 3 and repeated.redundancy == pytest.approx(3, abs=0.3)
     frames[0] = frames[4, 56:] = frames[7, :16, :16] = 0
     assert np.flatnonzero(~survey_frames(frames, True).is_whole).tolist() == [0, 4, 7]
+
+
+def test_one_reading_of_a_film_serves_both_kinds_of_contrast():
+    frames = np.random.default_rng(0).poisson(4.0, (12, 64, 64)).astype(float)
+    frames[7, :16, :16] = 0
+    statistics = measure_frames(iter(frames))
+    assert statistics.survey(is_bright_field=False).is_whole.all()
+    assert np.flatnonzero(~statistics.survey(is_bright_field=True).is_whole).tolist() == [7]
 
 
 def test_a_frame_without_a_measurement_takes_the_counts_around_it():

@@ -39,11 +39,40 @@ class FrameSurvey(NamedTuple):
     redundancy: float = 1.0
 
 
-def survey_frames(frames: Iterable[np.ndarray], is_bright_field: bool) -> FrameSurvey:
-    """Survey frames, which are read once and not kept.
+class FrameStatistics(NamedTuple):
+    """What one reading of a film keeps of each frame.
 
-    Only in a bright field does a dark part of a frame mean that it lacks its electrons.
+    Attributes
+    ----------
+    tile_means : (frames, tiles) ndarray
+        Mean value of each tile.
+    is_finished : (frames,) bool ndarray
+        False for a frame with unusually many constant rows or columns.
+    noise_differences : (frames, MAX_LAG) ndarray
+        Squared difference of the finest spatial frequencies from those of each earlier frame.
+    n_frequencies : int
+        Number of these frequencies.
     """
+
+    tile_means: np.ndarray
+    is_finished: np.ndarray
+    noise_differences: np.ndarray
+    n_frequencies: int
+
+    def survey(self, is_bright_field: bool) -> FrameSurvey:
+        """Judge the frames; only in a bright field does a dark part mean lost electrons."""
+        levels = self.tile_means if is_bright_field else self.tile_means.mean(axis=1, keepdims=True)
+        medians = np.median(levels, axis=0)
+        is_lit = medians > MIN_BRIGHTNESS * np.abs(levels).mean()
+        is_whole = self.is_finished & (levels >= MIN_BRIGHTNESS * medians)[:, is_lit].all(axis=1)
+        if not is_whole.any():  # then no frame is the odd one
+            is_whole[:] = True
+        redundancy = _measure_redundancy(self.noise_differences, is_whole, self.n_frequencies)
+        return FrameSurvey(is_whole, *redundancy)
+
+
+def measure_frames(frames: Iterable[np.ndarray]) -> FrameStatistics:
+    """Return the statistics of frames, which are read once and not kept."""
     tiles, n_constant, differences = [], [], []
     earlier: deque[np.ndarray] = deque(maxlen=MAX_LAG)
     for frame in frames:
@@ -54,17 +83,15 @@ def survey_frames(frames: Iterable[np.ndarray], is_bright_field: bool) -> FrameS
         differences.append(np.pad(of_lags, (0, MAX_LAG - len(of_lags)), constant_values=np.nan))
         earlier.appendleft(noise)
 
-    usual = np.median(n_constant, axis=0)
-    limits = usual + 3 * np.sqrt(usual) + MIN_LOST_FRACTION * np.array(frame.shape)
-    is_whole = (n_constant <= limits).all(axis=1)
-    levels = np.array(tiles) if is_bright_field else np.mean(tiles, axis=1, keepdims=True)
-    medians = np.median(levels, axis=0)
-    is_lit = medians > MIN_BRIGHTNESS * np.abs(levels).mean()
-    is_whole &= (levels >= MIN_BRIGHTNESS * medians)[:, is_lit].all(axis=1)
-    if not is_whole.any():  # then no frame is the odd one
-        is_whole[:] = True
-    redundancy = _measure_redundancy(np.array(differences), is_whole, max(len(noise), 1))
-    return FrameSurvey(is_whole, *redundancy)
+    medians = np.median(n_constant, axis=0)
+    limits = medians + 3 * np.sqrt(medians) + MIN_LOST_FRACTION * np.array(frame.shape)
+    is_finished = (n_constant <= limits).all(axis=1)
+    return FrameStatistics(np.array(tiles), is_finished, np.array(differences), max(len(noise), 1))
+
+
+def survey_frames(frames: Iterable[np.ndarray], is_bright_field: bool) -> FrameSurvey:
+    """Find the broken frames of a film, and the noise that its frames share."""
+    return measure_frames(frames).survey(is_bright_field)
 
 
 def _average_tiles(frame: np.ndarray) -> np.ndarray:
