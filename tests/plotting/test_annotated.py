@@ -114,7 +114,7 @@ def test_lines_are_coloured_by_vector_or_character_in_a_figure_of_a_given_size()
     ax = lines.plot_overlay(colour="burgers", figsize=(9, 7))
     assert ax.figure.get_size_inches().tolist() == [9, 7]
     legend = [text.get_text() for text in ax.get_legend().get_texts()]
-    assert legend == [vector_text("±1/2[1-10]"), "vector unsure"]
+    assert legend == [vector_text("±1/2[1-10]"), "vector undecided"]
 
     colouring, middles = colouring_of(lines, "character"), lines.line_table().character
     colours = [each[len(each) // 2] for each in lines.split_by_line(colouring.colours)]

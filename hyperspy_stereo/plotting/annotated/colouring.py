@@ -30,7 +30,7 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
 
-UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
+UNSURE, UNSURE_COLOUR = "vector undecided", "#c4c4c4"
 # Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from
 # bright ground.
 WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
@@ -124,7 +124,7 @@ def _by_class(network: DislocationNetwork) -> Colouring:
     colours = to_rgba_array([palette.get(name, UNSURE_COLOUR) for name in of_lines])
     legend = {vector_text(name): colour for name, colour in palette.items() if name in of_lines}
     if "" in of_lines:
-        legend["class unsure"] = UNSURE_COLOUR
+        legend["class undecided"] = UNSURE_COLOUR
     return Colouring(colours[network.line_index], legend=legend)
 
 
