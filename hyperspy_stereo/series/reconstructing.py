@@ -207,6 +207,16 @@ def reconstruct_series(
         by tilting or the cross-validation fails. A warning about a single recording begins with its
         name.
 
+    Notes
+    -----
+    Between two tilts, the area should stay centred within a quarter of the field of view, and a
+    line should be at least two pixels wide. A pixel above 12 nm warns, because its unit may be
+    wrong. The contrast of images is not fitted in a foil above 600 nm.
+
+    The candidates for b are the perfect vectors and, in tilted f.c.c. crystals, the ⟨100⟩ of Hirth
+    locks. If most of the length is within 35° of a hexagonal c axis, ⟨a⟩ and ⟨c+a⟩ lines get only
+    their class.
+
     Examples
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP

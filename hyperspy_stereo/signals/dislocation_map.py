@@ -257,7 +257,8 @@ class DislocationMap(ViewStack):
         Notes
         -----
         The parallax equations are those of Hudson & Makin, J. Phys. E 3 (1970) 311 (tilt), with
-        the tangent in place of the sine for views of one exposure.
+        the tangent in place of the sine for views of one exposure. Where the match of a line is
+        uncertain for up to 60 px, its depth is interpolated, with a larger sigma.
 
         Examples
         --------

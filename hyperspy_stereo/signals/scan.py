@@ -237,6 +237,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         UserWarning
             Of what cannot be corrected: saturation, a hidden disc, a wrong shape of the scan.
 
+        Notes
+        -----
+        A spike is a value above three times the brightest part of the patterns. A disc counts as
+        elliptical from 4 %. Vacuum, and defects of dose and order, are sought in scans of at least
+        16 × 16 positions. Vacuum goes unnoticed in patterns that are cropped to the disc, and so
+        does a row length that is wrong by one. Serpentine scans are taken to begin forwards.
+
+        Lattice fringes are removed from a contrast of 1.5 %, in scans of at least 24 × 24 positions
+        with a Kikuchi band. Below a step of 0.25 nm they are an image of the lattice, and stay: set
+        the step of such a scan first. Stripes that the specimen could give stay, with a warning.
+
         Examples
         --------
         >>> pattern = 100.0 * (np.hypot(*np.indices((32, 32)) - 15.5) < 10)
@@ -381,8 +392,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         UserWarning
-            If the rotation is uncertain, or the depth may be mirrored.
-            If the data contradict what is given.
+            If the depth may be mirrored, or the sigma of the rotation exceeds 3.5°; where the lines
+            have told the rotation, from 20°. If a given rotation, which is always kept, differs
+            from the data by more than both 12° and three sigma.
+
+        Notes
+        -----
+        The lines are asked from a sigma of 5°, or of 8° if the scan is clearly defocused to the
+        given side. A scan beyond 128 × 128 positions is measured where its contrast is highest.
 
         Examples
         --------
@@ -437,7 +454,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         ``metadata.Acquisition_instrument.TEM.beam_energy``.
 
         In a bent foil the Bragg lines are followed over the scan, and the result is the mean
-        orientation. If the edges of the Kikuchi band were mistaken, the crystal corrects them.
+        orientation. If the edges of the Kikuchi band were mistaken by more than 3 mrad, the crystal
+        corrects them. In a thin wedge with few Bragg lines, the angle is not checked.
 
         Parameters
         ----------
@@ -465,7 +483,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -----
         CalibrationWarning
             If another orientation fits nearly as well, another lattice fits better, or the pattern
-            contradicts the hints or the convergence angle.
+            contradicts the hints, or the convergence angle by more than 7 %.
 
         Examples
         --------
@@ -765,7 +783,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """Fit the dynamical contrast of lines to the scan, to test them and find Burgers vectors.
 
         Depths and positions are fitted together with the exit surface and the bending of the foil.
-        Lines keep their numbers and their sense; a piece that is cut off one is added at the end.
+        Lines keep their numbers and their sense. They are neither joined nor added, but cut where
+        their depth or g·b jumps; a piece that is cut off one is added at the end.
         The beam energy in keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
         Band, rotation and weights are those that the lines were found with. Lines that come from
         this very fit are returned as they are.
@@ -797,8 +816,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         UserWarning
-            If the match is poor, the depths are mirrored, the band does not suit g, or it is not
-            known whether the detector is mirrored.
+            If the lines explain less than 25 % of the contrast, the depths are mirrored, the band
+            does not suit g, or it is not known whether the detector is mirrored.
 
         Examples
         --------

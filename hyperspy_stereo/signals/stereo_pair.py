@@ -456,6 +456,10 @@ class StereoPair(ViewStack):
 
         The two views in a map of segments are the means of those at either end of the Kikuchi
         line; ``metadata.Stereo.Segments`` says which. "unet" and "ridge" use no others, and warn.
+        Segments are read all at once only for a probe of 15 to 120 mrad and a known pixel size.
+
+        Vacuum and opaque parts are even areas that are far brighter or darker than the foil, and
+        cover at least 1 % of the image. Lines are detected in at most 2048 pixels on a side.
 
         Examples
         --------
@@ -563,6 +567,7 @@ class StereoPair(ViewStack):
             ``model``, ``max_overlap``, ``keep_edge``; see
             :func:`~hyperspy_stereo.particles.detection.sam.sam_particles`. "hough", "contours":
             ``threshold``, ``blur`` (px); see :mod:`hyperspy_stereo.particles.detection.classical`.
+            On a textured support, "matched" can drop particles below 45 % of the typical height.
 
         Returns
         -------

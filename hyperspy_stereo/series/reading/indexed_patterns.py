@@ -170,7 +170,7 @@ def index_patterns(
     patterns : list of Signal2D, array, path or None; or a folder or an acquisition table
         The pattern of each image of a series, with spots or discs. One pattern may stand for
         several images along its Kikuchi band. A table also gives the defaults of the other
-        arguments.
+        arguments. A pattern whose file states no tilt must be within 3° of its image.
     crystal : str, Path, orix Phase or Crystal
         The crystal, such as "Al" or a .cif file.
     holder_angles : list of (α, β) or of α, optional

@@ -441,6 +441,9 @@ class DislocationNetwork(LineSet):
         are those of the figures. The product is the lock, the arm along both glide planes, or the
         longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
         vectors add up, and is missing (``pandas.NA``) unless all are known with their signs.
+
+        A junction is named by the planes of its arms within 80 nm of the node, and only if ±b of
+        each arm is at least 80 % probable, or was set by hand.
         """
         from hyperspy_stereo.crystallography import junction_table
 
