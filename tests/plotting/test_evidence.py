@@ -180,6 +180,13 @@ def test_a_line_outside_an_image_has_an_empty_crop(network):
     assert [len(ax.images) for ax in network.plot_evidence().axes] == [1, 0, 1, 0]
 
 
+def test_the_legend_of_a_narrow_figure_takes_further_rows(network):
+    wide, narrow = (network.plot_scans(indices=[0], figsize=(width, 4)) for width in (8, 2))
+    one_row, several_rows = (figure.legends[0].get_window_extent() for figure in (wide, narrow))
+    assert several_rows.width <= narrow.bbox.width < one_row.width
+    assert len(narrow.legends) == 1
+
+
 def test_the_whole_area_can_stay_unpainted(network):
     (bare,) = network.plot_scans(lines=False, numbers=False, indices=[0]).axes
     assert not bare.texts and not bare.collections

@@ -114,7 +114,7 @@ def _by_set(network: DislocationNetwork) -> Colouring:
     colours = to_rgba_array([palette.get(labels, UNSURE_COLOUR) for labels in of_lines])
     legend = {"\nor ".join(map(vector_text, labels)): colour for labels, colour in palette.items()}
     if set(of_lines) - palette.keys():
-        legend["other or unsure"] = UNSURE_COLOUR
+        legend["other or undecided"] = UNSURE_COLOUR
     return Colouring(colours[network.line_index], legend=legend)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from itertools import compress
 from typing import TYPE_CHECKING
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING
 import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib import rcParams
+from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
@@ -53,6 +55,7 @@ if TYPE_CHECKING:
 PANEL_INCH, HEADER_INCH, LEGEND_INCH = 3.7, 0.4, 0.55
 MAX_COLUMNS = 3
 MAX_PANELS = 9  # unless the recordings are chosen
+MAX_ENTRIES_IN_ONE_ROW = 8  # of the legend
 N_LONGEST = 10  # lines that are numbered among many
 LINE_PT = 1.2
 CROWDED_LINE_PT = 0.8
@@ -111,15 +114,24 @@ def plot_scans(
         dotted = Line2D([], [], color=UNNAMED, ls=":", label="invisible or residual")
         handles = [*legend_handles(colouring.legend), dotted, *handles]
     if handles:
-        per_row = -(-len(handles) // (1 + (len(handles) > 8)))
-        figure.legend(
+        _draw_legend_below(figure, handles)
+    return figure
+
+
+def _draw_legend_below(figure: Figure, handles: Sequence[Artist]) -> None:
+    """Draw a legend in as few rows as the width of the figure allows."""
+    min_rows = 1 if len(handles) <= MAX_ENTRIES_IN_ONE_ROW else 2
+    for n_rows in range(min_rows, len(handles) + 1):
+        legend = figure.legend(
             handles=handles,
             loc="outside lower center",
-            ncols=per_row,
+            ncols=math.ceil(len(handles) / n_rows),
             fontsize="small",
             **LEGEND_STYLE,
         )
-    return figure
+        if n_rows == len(handles) or legend.get_window_extent().width <= figure.bbox.width:
+            return
+        legend.remove()
 
 
 def _has_column_for_each_reflection(reflections: np.ndarray, n_rows: int, n_columns: int) -> bool:
