@@ -6,6 +6,7 @@ reconstruction, or to a constant that it uses.
 
 from __future__ import annotations
 
+import inspect
 import pickle
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -84,9 +85,10 @@ def _reconstruct_with_steps(images: list, given: dict) -> tuple:
     survey_specimen = by_geometry.survey_specimen
     steps = []
 
-    def survey_and_keep(geometry: Geometry, *others: object) -> Survey:
-        survey = survey_specimen(geometry, *others)
-        steps[:] = geometry, others[-1], survey
+    def survey_and_keep(*arguments: object) -> Survey:
+        survey = survey_specimen(*arguments)
+        by_name = inspect.signature(survey_specimen).bind(*arguments).arguments
+        steps[:] = by_name["geometry"], by_name["features"], survey
         return survey
 
     with mock.patch.object(by_geometry, "survey_specimen", survey_and_keep):
