@@ -42,7 +42,7 @@ SUMMARY = DOCS / "accuracy.md"
 MEASURED = DOCS / "measured"
 PAGES = sorted(page for page in DOCS.rglob("*.md") if not page.is_relative_to(BUILT.parent))
 PAGES_WITH_RESULTS = sorted(MEASURED.glob("*.md"))
-TABLES_WITHOUT_RESULTS = ("| page |", "| term |", "| output |")
+TABLES_WITHOUT_RESULTS = ("| page |", "| term |", "| output of |")
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
 # The first is only text, and the images of the second may not enter the repository.
 STORED_WITHOUT_OUTPUT = ("00_start_here", "08_measured_images")
@@ -462,7 +462,7 @@ def test_the_list_of_outputs_has_the_command_and_the_commit_of_each():
         command, commit = path.read_text("utf-8").splitlines()[:2]
         command = command.removeprefix("$ python -m benchmarks ").replace("|", r"\|")
         commit = commit.removeprefix("commit ")
-        expected_rows.append(f"| [{path.stem}]({path.name}) | `{command}` | `{commit}` |")
+        expected_rows.append(f"| [`{command}`]({path.name}) | `{commit}` |")
     lines = (MEASURED / "outputs.md").read_text("utf-8").splitlines()
     assert [line for line in lines if line.startswith("| [")] == expected_rows
 

@@ -94,7 +94,8 @@ def load(
     hyperspy.api.signals.Signal2D
         For images and series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`. Of a Velox file
-        with the quadrants of a detector, the stack of these from A to D, for ``from_segments``.
+        with the segments of a detector, the stack of these, for ``from_segments``: the quadrants
+        from A to D, or the inner ring before the outer one.
     object
         For a file of this package, what was saved: views, a map, a network, a cloud, a g(r) or the
         weights of a score.
