@@ -76,6 +76,7 @@ SUBJECTS = {
     ],
     "specimens": ["accuracy", "measured-loops", "rings", "loop-sizes", "found-length", "training"],
     "detection": [
+        "complete",
         "real-pictures",
         "people-labels",
         "boxed-pictures",
@@ -87,8 +88,7 @@ SUBJECTS = {
         "lettering-training",
         "adapting",
         "unlabelled",
-        "artefacts",
-        "artefacts-training",
+        "training",
     ],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing", "linking"],
     "columns": [

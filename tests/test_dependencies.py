@@ -112,7 +112,7 @@ def names(requirements: list[str]) -> set[str]:
 @pytest.mark.slow
 def test_what_is_imported_is_asked_for(project):
     extras = project["optional-dependencies"]
-    optional = [each for name in ("cluster", "k3d", "lab", "sam") for each in extras[name]]
+    optional = [each for name in ("cluster", "k3d", "lab") for each in extras[name]]
     allowed = names([*project["dependencies"], *optional])
     places = distributions()
     missing = {

@@ -107,7 +107,7 @@ def letter_specimen(specimen: np.ndarray, rng: np.random.Generator) -> LetteredI
     is_drawn, is_known = np.zeros(image.shape, bool), np.ones(image.shape, bool)
     size = log_uniform(rng, 9, 44)
     usual_ink = float(np.median(image) < rng.uniform(0.35, 0.85))
-    drawers = [_draw_text, _draw_arrow, _draw_bar, _draw_frame, _draw_dashes, _draw_margin]
+    drawers = [draw_text, draw_arrow, draw_bar, draw_frame, draw_dashes, draw_margin]
     count = 0 if rng.random() < 0.15 else rng.integers(2, 4 + int(120 / size))
     for drawer in rng.choice(drawers, count, p=[0.5, 0.22, 0.12, 0.08, 0.04, 0.04]):
         layer = Image.new("L", (OVERSAMPLING * SIDE_PX,) * 2)
@@ -116,8 +116,8 @@ def letter_specimen(specimen: np.ndarray, rng: np.random.Generator) -> LetteredI
         layer = layer.resize((SIDE_PX, SIDE_PX), Image.BOX if is_smooth else Image.NEAREST)
         ink = rng.choice([usual_ink, 1 - usual_ink, rng.uniform(0, 1)], p=[0.7, 0.18, 0.12])
         layers = [(layer, ink)]
-        if drawer in (_draw_text, _draw_bar, _draw_arrow) and rng.random() < 0.25:
-            layers.insert(0, (_underlay(layer, size, rng), float(ink < 0.5)))
+        if drawer in (draw_text, draw_bar, draw_arrow) and rng.random() < 0.25:
+            layers.insert(0, (draw_underlay(layer, size, rng), float(ink < 0.5)))
         for each, grey in layers:
             opacity = np.array(each) / 255
             is_clear = np.abs(ndimage.uniform_filter(image, 9) - grey) > 0.15
@@ -139,7 +139,7 @@ def _export(image: np.ndarray, rng: np.random.Generator) -> np.ndarray:
     return np.array(picture)
 
 
-def _underlay(layer: Image.Image, size: float, rng: np.random.Generator) -> Image.Image:
+def draw_underlay(layer: Image.Image, size: float, rng: np.random.Generator) -> Image.Image:
     """Return an outline or a box on which a drawing stands."""
     box = layer.getbbox()
     if box is None or rng.random() < 0.4:
@@ -170,7 +170,7 @@ def _choose_word(rng: np.random.Generator) -> str:
     return str(rng.choice(words, p=[0.3, 0.1, 0.1, 0.1, 0.25, 0.15]))
 
 
-def _draw_text(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_text(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     pen, font = ImageDraw.Draw(layer), _choose_font(size, rng)
     x, y = rng.uniform(-0.05, 0.9, 2) * layer.width
     text = " ".join(_choose_word(rng) for _ in range(rng.choice([1, 1, 2])))
@@ -183,7 +183,7 @@ def _draw_text(layer: Image.Image, size: float, rng: np.random.Generator) -> Non
         layer.paste(layer.rotate(rng.choice([90, -90, rng.uniform(-60, 60)]), Image.BILINEAR))
 
 
-def _draw_arrow(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_arrow(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     pen = ImageDraw.Draw(layer)
     angle = rng.choice([np.pi / 2 * rng.integers(4), rng.uniform(0, 2 * np.pi)], p=[0.3, 0.7])
     tip = complex(*rng.uniform(0.05, 0.95, 2)) * layer.width
@@ -201,7 +201,7 @@ def _draw_arrow(layer: Image.Image, size: float, rng: np.random.Generator) -> No
         pen.line([tail, neck], 255, width)
 
 
-def _draw_bar(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_bar(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     pen = ImageDraw.Draw(layer)
     x, y = rng.uniform(0, 0.9, 2) * layer.width
     length, height = size * rng.uniform(2, 6), max(3, size * log_uniform(rng, 0.08, 0.4))
@@ -216,14 +216,14 @@ def _draw_bar(layer: Image.Image, size: float, rng: np.random.Generator) -> None
         layer.paste(layer.rotate(rng.uniform(-90, 90), Image.BILINEAR))
 
 
-def _draw_frame(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_frame(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     corner = rng.uniform(-0.2, 0.8, 2) * layer.width
     box = [*corner, *(corner + rng.uniform(0.1, 0.5, 2) * layer.width)]
     width = max(2, round(size * log_uniform(rng, 0.05, 0.16)))
     ImageDraw.Draw(layer).rectangle(box, None, 255, width)
 
 
-def _draw_dashes(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_dashes(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     start = complex(*rng.uniform(0, 1, 2)) * layer.width
     angle = rng.choice([0, np.pi / 2, rng.uniform(0, np.pi)])
     period = np.exp(1j * angle) * size * rng.uniform(0.4, 1)
@@ -234,7 +234,7 @@ def _draw_dashes(layer: Image.Image, size: float, rng: np.random.Generator) -> N
         ImageDraw.Draw(layer).line((first.real, first.imag, last.real, last.imag), 255, width)
 
 
-def _draw_margin(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
+def draw_margin(layer: Image.Image, size: float, rng: np.random.Generator) -> None:
     """Draw the paper beside a panel, which may be rotated."""
     angle = rng.choice([np.pi / 2 * rng.integers(4), rng.uniform(0, 2 * np.pi)])
     distance = layer.width / 2 - size * log_uniform(rng, 0.1, 2)

@@ -1,6 +1,6 @@
 """How far a few marks correct the lines of measured images, and how quickly a mark shows.
 
-    python -m benchmarks detection marks [FOLDER LABELS] [--half test]
+    python -m benchmarks detection marks [FOLDER LABELS] [--weights NAME]
 
 A simulated user marks the line that has the most wrong length, in the editor of one image. "Wrong"
 is that of `labelled_lines`. Without a FOLDER, the time from a click to the drawn picture is
@@ -25,6 +25,7 @@ from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
 
 N_MARKS = (0, 1, 3, 5)
+MIN_KEPT = 0.7  # of the true length; an image that keeps less is "poor"
 N_LINES, SIDES_PX = 3000, (2048, 4096)
 N_TIMED_MARKS, BOUND_SECONDS = 7, 0.3
 
@@ -50,19 +51,24 @@ def simulate_user(editor: MicrographEditor, labels: Labels) -> list[Score]:
     return scores
 
 
-def score_marks(folder: Path, labels: Path, half: str) -> None:
+def score_marks(folder: Path, labels: Path, weights: str | None) -> None:
+    """Print the scores of the test half, and those of all images."""
+    entries = load_labels(labels)
     rows = []
-    for name, entry in load_labels(labels).items():
-        if entry["half"] == half:
-            image = Micrograph(np.array(Image.open(folder / name).convert("F")))
-            rows.append(simulate_user(image.detect_dislocations().edit(), entry["lines"]))
-    false, kept, wrong = np.moveaxis(rows, 2, 0)
-    for n in N_MARKS:
-        print(
-            f"{half}, {n} marks: wrong {wrong[:, n].mean():.3f}, at worst {wrong[:, n].max():.2f}; "
-            f"false {false[:, n].mean():.2f}; true length lost {1 - kept[:, n].mean():.2f}, at "
-            f"worst {1 - kept[:, n].min():.2f}"
+    for name, entry in entries.items():
+        image = Micrograph(np.array(Image.open(folder / name).convert("F")))
+        rows.append(
+            simulate_user(image.detect_dislocations(weights=weights).edit(), entry["lines"])
         )
+    is_test = [entry["half"] == "test" for entry in entries.values()]
+    for part, chosen in (("test", np.compress(is_test, rows, axis=0)), ("all", rows)):
+        for n_marks in N_MARKS:
+            false, kept, wrong = np.transpose(chosen)[:, n_marks]
+            print(
+                f"{part}, {n_marks} marks: wrong {wrong.mean():.3f}, at worst {wrong.max():.2f}; "
+                f"false {false.mean():.2f}; true length lost {1 - kept.mean():.2f}, at worst "
+                f"{1 - kept.min():.2f}; poor {np.count_nonzero(kept < MIN_KEPT)} of {len(kept)}"
+            )
 
 
 def draw_crowded_map(side: int) -> DislocationMap:
@@ -102,7 +108,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", nargs="?", type=Path)
     parser.add_argument("labels", nargs="?", type=Path)
-    parser.add_argument("--half", choices=["tuning", "test"], default="test")
+    parser.add_argument("--weights")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
@@ -110,7 +116,7 @@ def main() -> None:
         for side in SIDES_PX:
             print(time_marks(side), flush=True)
     else:
-        score_marks(options.folder, options.labels, options.half)
+        score_marks(options.folder, options.labels, options.weights)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import numpy as np
 from scipy import ndimage
 
@@ -50,10 +52,26 @@ MIN_LOOP_CONTRAST = 0.4  # of a usual line
 MIN_CURTAIN_COSINE = 0.96  # between a ridge and the curtains
 
 
+class SimulatedImage(NamedTuple):
+    """An `image` with dark lines, of a tilted `foil` with its `contents`; `pixel_size` is in nm."""
+
+    image: np.ndarray
+    foil: RemountedFoil
+    contents: Contents
+    pixel_size: float
+
+
 def simulate_examples(seed: int) -> list[Example]:
-    """Return the images of one specimen under different reflections."""
+    """Return the labelled images of one specimen under different reflections."""
+    return [_label(*each) for each in simulate_images(seed, SIDE_PX, SUBJECTS)]
+
+
+def simulate_images(
+    seed: int, side: int, subjects: dict[tuple[str, ...], float]
+) -> list[SimulatedImage]:
+    """Return the images of one specimen, whose subject is drawn with some probabilities."""
     rng = np.random.default_rng(seed)
-    plan, features = _draw_plan(rng)
+    plan, features = _draw_plan(rng, side, subjects)
     mounting = Mounting.draw(rng, plan)
     if "bent" in features:
         mounting = bend_further(rng, mounting)
@@ -63,16 +81,17 @@ def simulate_examples(seed: int) -> list[Example]:
     bare_images, foils = map(list, zip(*simulated, strict=True))
     undistorted = [np.eye(3)] * N_IMAGES
     recorded = record_images(rng, plan, bare_images, foils, mounting.microscope, undistorted)
-    planes = _sample_planes(contents.foil)
     polarity = 1 if has_dark_lines(plan.mode) else -1
     return [
-        _label(polarity * image, foil, contents, planes, plan.pixel_size)
+        SimulatedImage(polarity * image, foil, contents, plan.pixel_size)
         for image, foil in zip(recorded, foils, strict=True)
     ]
 
 
-def _draw_plan(rng: np.random.Generator) -> tuple[Plan, set[str]]:
-    features = set(list(SUBJECTS)[rng.choice(len(SUBJECTS), p=list(SUBJECTS.values()))])
+def _draw_plan(
+    rng: np.random.Generator, side: int, subjects: dict[tuple[str, ...], float]
+) -> tuple[Plan, set[str]]:
+    features = set(list(subjects)[rng.choice(len(subjects), p=list(subjects.values()))])
     features |= {name for name, probability in FURTHER.items() if rng.random() < probability}
     mode = str(rng.choice(list(FORMATS), p=[MODES[mode] for mode in FORMATS]))
     metals = [each for each in METALS if "faults" not in features or crystal(each[0]).face_centred]
@@ -85,7 +104,7 @@ def _draw_plan(rng: np.random.Generator) -> tuple[Plan, set[str]]:
         features.add("ribbons")
     thickness = tuple(rng.uniform(*THINNINGS) * np.array(thickness))
     pixel_size = log_uniform(rng, *PIXELS_NM)
-    return Plan(mode, pixel_size, SIDE_PX, material, route, thickness, rng.random() < 0.4), features
+    return Plan(mode, pixel_size, side, material, route, thickness, rng.random() < 0.4), features
 
 
 def _sample_planes(foil: PreparedFoil) -> list[tuple[np.ndarray, np.ndarray | None]]:
@@ -105,37 +124,42 @@ def _sample_planes(foil: PreparedFoil) -> list[tuple[np.ndarray, np.ndarray | No
     return planes
 
 
+def find_planes(
+    foil: RemountedFoil, contents: Contents, shape: tuple[int, int], pixel_size: float
+) -> np.ndarray:
+    """Return the pixels on the image of a boundary, or of a fault that is in contrast."""
+    from_first = inverse_pose(foil.to_first)
+    g_in_first = foil.to_first[:, :3] @ foil.specimen.beam.g
+    visible = [
+        moved_points(from_first, points)
+        for points, jump in _sample_planes(contents.foil)
+        if jump is None or abs((g_in_first @ jump + 0.5) % 1 - 0.5) > MIN_FAULT_TURNS
+    ]
+    points = np.vstack([np.zeros((0, 3)), *visible])
+    return measure_distances(points[:, :2] / pixel_size, shape) < 1.5
+
+
 def _label(
-    image: np.ndarray,
-    foil: RemountedFoil,
-    contents: Contents,
-    planes: list[tuple[np.ndarray, np.ndarray | None]],
-    pixel_size: float,
+    image: np.ndarray, foil: RemountedFoil, contents: Contents, pixel_size: float
 ) -> Example:
     details = ndimage.gaussian_filter(image, 8) - ndimage.gaussian_filter(image, 0.8)
     contrast = np.quantile(details, 0.99)
     image = ((image - np.median(image)) / contrast).astype(np.float32)
     is_detected = detect(image) > MIN_DETECTION
-    specimen, from_first = foil.specimen, inverse_pose(foil.to_first)
+    specimen = foil.specimen
 
     def distances_from(parts: list[np.ndarray]) -> np.ndarray:
         points = np.vstack([np.zeros((0, 3)), *parts])
         return measure_distances(points[:, :2] / pixel_size, image.shape)
 
-    g_in_first = foil.to_first[:, :3] @ specimen.beam.g
-    visible = [
-        moved_points(from_first, points)
-        for points, jump in planes
-        if jump is None or abs((g_in_first @ jump + 0.5) % 1 - 0.5) > MIN_FAULT_TURNS
-    ]
-    is_plane = distances_from(visible) < 1.5
+    is_plane = find_planes(foil, contents, image.shape, pixel_size)
     lines = [line.points for line in specimen.dislocations] + list_other_lines(contents, foil)
     origins = label_origins(
         distances_from(lines) - foil.split_width / pixel_size / 2,
         [
             (Origin.FRINGE, is_detected),
             (Origin.CURTAIN, is_detected & _find_curtains(image, foil, contents)),
-            (Origin.PARTICLE, _find_particles(foil, image.shape, pixel_size)),
+            (Origin.PARTICLE, find_particles(foil, image.shape, pixel_size)),
             (Origin.PLANE, ndimage.binary_dilation(is_plane, iterations=2)),
         ],
     )
@@ -164,7 +188,8 @@ def _find_curtains(image: np.ndarray, foil: RemountedFoil, contents: Contents) -
     return np.cos(turn) > MIN_CURTAIN_COSINE
 
 
-def _find_particles(foil: RemountedFoil, shape: tuple[int, int], pixel_size: float) -> np.ndarray:
+def find_particles(foil: RemountedFoil, shape: tuple[int, int], pixel_size: float) -> np.ndarray:
+    """Return the pixels on the image of a particle, or of its strain field."""
     is_covered = np.zeros(shape, bool)
     for sphere in foil.inclusions:
         x, y = sphere.centre[:2] / pixel_size

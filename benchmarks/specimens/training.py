@@ -33,7 +33,7 @@ from hyperspy_stereo.neural.weights import FOLDER as SHIPPED
 from hyperspy_stereo.neural.weights import load_weights, save_weights
 from hyperspy_stereo.training.muon import Muon
 
-START = "detector-strained-1"
+START = "detector-lines-2"
 TARGET = SHIPPED / "specimens" / f"{features.WEIGHTS}.safetensors"
 SEEDS = {
     "simulated": range(124_500, 124_800),

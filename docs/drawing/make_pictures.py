@@ -92,16 +92,15 @@ def first_steps() -> None:
 
 
 def single_image() -> None:
-    """The example of the page on one image, before and after each of its corrections."""
+    """The example of the page on one image, before and after its correction."""
     image = hyperspy_stereo.Micrograph(paint_boundary_image(), pixel_size=PIXEL_NM)
     editor = image.detect_dislocations().edit(thickness=150, thickness_error=20)
     dark_grain = (320, -1), (365, 130), (370, 320), (440, 512), (512, 512), (512, -1)
     steps = {
         "as detected": editor.lines,
-        "one mark": editor.reject((397, 260)).lines,
         "one polygon": editor.exclude(*dark_grain).lines,
     }
-    figure, axes = plt.subplots(1, 3, figsize=(12, 4.7), layout="constrained")
+    figure, axes = plt.subplots(1, 2, figsize=(9, 5.1), layout="constrained")
     for ax, (title, lines) in zip(axes, steps.items(), strict=True):
         lines.plot(ax).set_title(f"{title}: {lines._describe_density()}")
     figure.savefig(HERE / "single_image.png", dpi=80)

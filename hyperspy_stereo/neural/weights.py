@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 
 
 #: Version of the pair of files, ``<name>.safetensors`` and ``<name>.json``. In version 2 they
-#: contain an adapted network too; all others are written as 1, which earlier releases read.
-FORMAT = 2
-ADAPTED = "adapted"  # the entry of the JSON that describes such a network
+#: contain an adapted network too, and in version 3 their network needs a pretrained encoder.
+#: Weights get the lowest version that describes them, which more releases read.
+FORMAT = 3
+ADAPTED, ENCODER = "adapted", "encoder"  # the entries of the JSON that describe these two
 SUFFIX = ".safetensors"
 FOLDER = Path(__file__).parents[1] / "weights"
 NEEDED = {"name": str, "version": str, "kind": str, "architecture": dict}
@@ -138,7 +139,7 @@ def save_weights(
     _finite(tensors, path.name)
     blob = save(tensors)
     info |= {
-        "format": FORMAT if ADAPTED in info else 1,
+        "format": 3 if ENCODER in info else 2 if ADAPTED in info else 1,
         "size": len(blob),
         "sha256": hashlib.sha256(blob).hexdigest(),
         "tensors": {k: list(t.shape) for k, t in tensors.items()},

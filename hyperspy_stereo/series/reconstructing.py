@@ -14,7 +14,7 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-from hyperspy_stereo.lines.detection.marks.dinov2 import check_artefacts
+from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
@@ -171,9 +171,9 @@ def reconstruct_series(
     keep_look_alikes : bool
         Whether lines stay in the network although they look like curtains, fringes, particles or
         seams of the camera. By default these artefacts are excluded.
-    artefacts : "dinov2" or path, optional
-        Whether a classifier on DINOv2 excludes further artefacts, as in ``detect_dislocations``.
-        It also takes some true lines, which ``inspect()`` brings back. The contrast is not fitted.
+    artefacts : path, optional
+        A folder with the model ``facebook/dinov2-small``, by which the detector tells artefacts
+        from dislocations in micrographs. By default, or for "dinov2", it is downloaded once.
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets the surfaces of the foil by it, and the density
@@ -226,13 +226,13 @@ def reconstruct_series(
     """
     if crystal is None:
         raise TypeError('The crystal is missing: give its name or its .cif file, as crystal="Ni".')
+    check_artefacts(artefacts, device)
     options = Options(
         roi=roi,
         refine=refine,
         microscope=microscope,
         lines_without_depth=lines_without_depth,
         keep_look_alikes=keep_look_alikes,
-        artefacts=None if artefacts is None else check_artefacts(artefacts),
         foil_thickness=None if foil_thickness is None else GivenThickness.checked(foil_thickness),
         min_probability=min_probability,
         show_progressbar=checks.wanted(show_progressbar),

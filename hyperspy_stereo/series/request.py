@@ -58,7 +58,6 @@ class Options:
     microscope: DislocationNetwork | str | os.PathLike | None = None
     lines_without_depth: bool = False
     keep_look_alikes: bool = False
-    artefacts: str | None = None
     foil_thickness: GivenThickness | None = None
     min_probability: float | None = None
     show_progressbar: bool = False
@@ -94,6 +93,5 @@ def name_image_arguments(notes: OperatorNotes, options: Options) -> list[str]:
         "points": notes.points,
         "lines_without_depth": options.lines_without_depth or None,
         "keep_look_alikes": options.keep_look_alikes or None,
-        "artefacts": options.artefacts,
     }
     return [name for name, value in arguments.items() if value is not None]

@@ -179,8 +179,7 @@ class DislocationMap(ViewStack):
         """Pixels of :meth:`mask` whose length should not be trusted, (V, H, W) bool.
 
         These are lines in fine arrays, where faint neighbours are missed, and lines that may be
-        slip traces or fringes. The second kind is marked well only after the second look that a
-        :class:`Micrograph` gets.
+        slip traces or fringes. Only the default detector of micrographs marks the second kind well.
 
         Examples
         --------

@@ -100,17 +100,13 @@ class Micrograph(SafeSaving, Signal2D):
         ----------
         method, weights, show_progressbar, **settings
             As in :meth:`StereoPair.detect_dislocations
-            <hyperspy_stereo.StereoPair.detect_dislocations>`, but ``second_look`` is True by
-            default: a second U-Net traces pile-ups, and removes slip traces and fringes.
+            <hyperspy_stereo.StereoPair.detect_dislocations>`.
 
         Returns
         -------
         DislocationMap, or MapSeries for several frames
             ``.measure(thickness=...)`` gives the projected length and the density.
         """
-        if method == "unet":
-            # Not so in pairs: each view would decide for itself, and matching needs the same lines.
-            settings.setdefault("second_look", True)
         return self._as_views().detect_dislocations(method, weights, show_progressbar, **settings)
 
     def denoise(

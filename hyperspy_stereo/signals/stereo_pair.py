@@ -407,17 +407,19 @@ class StereoPair(ViewStack):
             automatic scale and threshold; needs no weights. "auto": views of one exposure are read
             all at once where that is more accurate (see the notes), and others by "unet".
         weights : str or path, optional
-            The name of shipped weights or a ``.safetensors`` file of your own.
+            The name of shipped weights or a ``.safetensors`` file of your own. By default,
+            micrographs are read by "detector-lines-3", which asks DINOv2, and views of one
+            exposure by "detector-lines-2", which needs no download.
         show_progressbar : bool, optional
             Whether to show a bar after two seconds. By default HyperSpy's preference.
         **settings
             "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
-            ``augment=True`` makes more passes, slower and a little better; ``second_look=True``
-            traces pile-ups, and removes slip traces, fringes, curtains and particles;
-            ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which otherwise
-            follows from ``mode``, such as "BF-TEM", from the file, or from each image; ``scales``,
-            ``device``; ``artefacts="dinov2"``, or the folder of that model, removes the lines that
-            a classifier on its features takes for boundaries, fringes or particles.
+            ``augment=True`` makes more passes, slower and a little better; ``second_look=False``
+            makes one only; ``straight_boundaries=False`` counts lines that run straight through
+            the image; ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which
+            otherwise follows from each image, and for a U-Net alone also from ``mode``, such as
+            "BF-TEM"; ``scales``, ``device``; ``artefacts``, a folder with the model
+            ``facebook/dinov2-small``, which is otherwise downloaded once.
             "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
             Both: ``roi``, a RectangularROI, CircleROI or PolygonROI in the unit of the images, or a

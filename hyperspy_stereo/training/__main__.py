@@ -108,7 +108,6 @@ def _parser() -> argparse.ArgumentParser:
         if name == "export":
             add("--data", **drawn)
             add("--blend", metavar="WEIGHTS", help="weights that make up a third of the result")
-            add("--second-look", action="store_true", help="calibrate it on strained foils")
     add = command(
         "calibrate-detector",
         "export.calibrate_detector",

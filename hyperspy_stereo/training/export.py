@@ -22,7 +22,7 @@ from hyperspy_stereo.training.columns.train import build as build_columns
 from hyperspy_stereo.training.config import CONFIGS, EngineSettings, config_from, load_config
 from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
-from hyperspy_stereo.training.detector.validation import calibrate_second_look, calibration_of
+from hyperspy_stereo.training.detector.validation import calibration_of
 from hyperspy_stereo.training.engine import CHECKPOINT, load_state
 from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
 from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
@@ -43,7 +43,6 @@ def export_detector(
     data: str | Path = "training_data",
     scenes: int = 24,
     blend: str | Path | None = None,
-    second_look: bool = False,
 ) -> Path:
     """Turn a snapshot of a detector's run into weights with a JSON file and a model card.
 
@@ -65,8 +64,6 @@ def export_detector(
     blend : str or Path, optional
         Weights that the run began with. They make up a third of the result, which then forgets
         less of what they knew.
-    second_look : bool
-        Calibrate the network for the second look at single images, on strained foils.
 
     Returns
     -------
@@ -95,10 +92,7 @@ def export_detector(
     info["training"]["curve"] = curve
     info["data"] = _read(folder, "data.json")
     picture = folder / "reliability.png"
-    if second_look:
-        info |= {"second_look": True, **calibrate_second_look(state, info)}
-    else:
-        info |= calibration_of(state, info, config.validation, data, scenes, picture)
+    info |= calibration_of(state, info, config.validation, data, scenes, picture)
     return _write_detector(to, state, info)
 
 
@@ -118,10 +112,7 @@ def calibrate_detector(
     to = to or file_of(weights, "detector").parent
     _checked_path(to, info["name"], "detector")
     settings = config_from(info["config"], DetectorConfig).validation
-    if info.get("second_look"):
-        info |= calibrate_second_look(state, info)
-    else:
-        info |= calibration_of(state, info, settings, data, scenes)
+    info |= calibration_of(state, info, settings, data, scenes)
     return _write_detector(to, state, info)
 
 

@@ -1,7 +1,5 @@
 """Segment Anything, with the real model where it can be downloaded."""
 
-import sys
-
 import numpy as np
 import pytest
 
@@ -12,7 +10,6 @@ from hyperspy_stereo.particles.detection.masks import Mask
 
 @pytest.mark.slow
 def test_the_real_model_outlines_particles_and_drops_those_at_the_edge():
-    pytest.importorskip("transformers")
     try:
         sam._load(sam.MODEL)
     except ValueError as error:
@@ -35,11 +32,7 @@ def test_masks_may_overlap_but_not_repeat_each_other():
 
 
 @pytest.mark.slow
-def test_a_missing_package_or_model_says_what_to_do(monkeypatch, tmp_path):
-    pytest.importorskip("transformers")
+def test_a_missing_model_says_what_to_do(tmp_path):
     image = Micrograph(np.random.default_rng(0).random((64, 64)))
     with pytest.raises(ValueError, match="model=FOLDER"):
-        image.detect_particles(method="sam", model=tmp_path)
-    monkeypatch.setitem(sys.modules, "transformers", None)
-    with pytest.raises(ImportError, match=r"hyperspy_stereo\[sam\]"):
         image.detect_particles(method="sam", model=tmp_path)

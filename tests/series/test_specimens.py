@@ -12,11 +12,6 @@ from benchmarks.scans.image_ground import save_area
 from benchmarks.specimens.ground import IRON, STEEL, simulate_specimen
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import load, reconstruct_series
-from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.lines.detection.features import read_doubt
-from hyperspy_stereo.lines.detection.neural_detector import unet_probability
-from hyperspy_stereo.lines.detection.polarity import find_polarity
-from hyperspy_stereo.lines.detection.rules import find_look_alikes
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
@@ -121,19 +116,3 @@ def test_the_interval_allows_for_missed_loops_and_is_withheld_if_much_is_missing
     note_found_length(network, includes_depthless=False)
     assert np.isnan(network.density_of_all_lines).all()
     assert "withheld, as the network has only 40%" in " ".join(repr(network).split())
-
-
-@pytest.mark.parametrize("polarity", [1, -1])
-def test_one_image_doubts_the_fringes_of_its_faults(faulted, polarity):
-    network, images, _ = faulted
-    image = polarity * images[0].data
-    line, _ = unet_probability(image)
-    is_doubted = find_look_alikes(
-        line, read_doubt(image if find_polarity(image).is_dark else -image)
-    )
-
-    def measure_doubted(points):
-        return nearest_values(is_doubted, points[:, :2]).mean()
-
-    fringes = np.vstack([each.points for each in list_set_aside(network)])
-    assert measure_doubted(fringes) > 3 * measure_doubted(network.points_in_scan)

@@ -50,6 +50,15 @@ def test_a_mark_spreads_to_lines_that_look_alike_and_can_be_undone(editor):
     assert len(editor.redo().lines.lines) == 3
 
 
+def test_a_line_that_the_detector_has_removed_can_be_confirmed_as_false():
+    true, false = distances()
+    causes = np.where(false < 1.6, Cause.BOUNDARY, 0).astype(np.uint8)
+    maps = as_map(draw_image()._as_views(), (true < 1.6) * 0.9, None, {"method": "masks"}, causes)
+    lines = maps.edit().reject(ON_FALSE).lines
+    assert len(lines.lines) == 3
+    assert "marked as false" in lines.removed_causes
+
+
 def test_delete_takes_one_line_alone(editor):
     assert len(editor.delete(ON_FALSE).lines.lines) == 7
     assert len(editor.accept(ON_FALSE).lines.lines) == 8
@@ -65,12 +74,32 @@ def test_accept_brings_back_what_a_rule_has_removed():
 
 
 def test_removed_pieces_keep_their_cause_and_their_neighbours_stay():
-    line = np.zeros((64, 128), np.float32)
-    line[30:33, 4:124] = 0.9
-    lines = ImageLines(line, 0 * line, np.zeros(line.shape, np.uint8), Decisions(1.0), 0.3)
-    pieces = lines.without(np.arange(4) >= 2, Cause.CLASSIFIED).pieces
+    line, causes = np.zeros((64, 128), np.float32), np.zeros((64, 128), np.uint8)
+    line[30:33, 4:64] = 0.9
+    causes[30:33, 64:124] = Cause.FRINGE
+    pieces = ImageLines(line, 0 * line, causes, Decisions(1.0), 0.3).pieces
     assert pieces.removed_fraction == pytest.approx(0.5, abs=0.03)
-    assert set(pieces.causes) == {Cause.NONE, Cause.CLASSIFIED}
+    assert set(pieces.causes) == {Cause.NONE, Cause.FRINGE}
+
+
+def test_unsure_lines_are_shown_and_saved_until_a_mark_settles_them(tmp_path):
+    true, false = distances()
+    causes = np.where(false < 1.6, Cause.UNSURE, 0).astype(np.uint8)
+    maps = as_map(draw_image()._as_views(), (true < 1.6) * 0.9, None, {"method": "masks"}, causes)
+    editor = maps.edit()
+    lines = editor.lines
+    assert lines.unsure_length == pytest.approx(lines.removed_length)
+    assert "unsure" in [text.get_text() for text in lines.plot().get_legend().get_texts()]
+    assert lines.load(lines.save(tmp_path / "a.npz")).unsure_length == lines.unsure_length > 0
+    assert editor.accept(ON_FALSE).lines.unsure_length == 0
+
+
+def test_a_counted_line_is_unsure_where_it_may_be_clutter():
+    line = np.zeros((64, 128), np.float32)
+    line[30:33, 4:124] = 0.55
+    clutter = np.where(np.arange(128) < 64, 0.45, 0.02) * (line > 0)
+    pieces = ImageLines(line, clutter, np.zeros(line.shape, np.uint8), Decisions(1.0), 0.3).pieces
+    assert [path[:, 0].mean() < 64 for path in pieces.paths] == pieces.is_unsure.tolist()
 
 
 def test_polygons_take_lines_and_area_alike(maps, editor):
@@ -155,7 +184,7 @@ def test_clicks_close_a_polygon_and_a_mark_shows_what_it_changed(editor):
     assert editor.widget is not None
     editor._click((ON_FALSE[0], ON_FALSE[1] + 3.5))
     assert "Reject: -3" in editor._status.value
-    assert np.isfinite(editor._canvas._layers[2].get_xdata()).sum() > 400
+    assert np.isfinite(editor._canvas._layers[3].get_xdata()).sum() > 400
     editor._tool.value = "keep"
     for position in [(0, 0), (119, 0), (119, 239), (0, 239), (1, 1)]:
         editor._click(position)
@@ -183,7 +212,8 @@ def test_an_image_without_lines_can_be_drawn_on():
 
 @pytest.mark.slow
 def test_one_mark_removes_the_boundary_of_the_example_and_a_polygon_only_its_area():
-    editor = Micrograph(paint_boundary_image(), pixel_size=1).detect_dislocations().edit()
+    image = Micrograph(paint_boundary_image(), pixel_size=1)
+    editor = image.detect_dislocations(weights="detector-lines-2").edit()  # which counts it
     assert np.vstack(editor.lines.lines)[:, 0].max() > 450
     marked = editor.reject((397, 260)).lines
     assert np.vstack(marked.lines)[:, 0].max() < 320

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from hyperspy_stereo.engines.matching.match import match_views
-from hyperspy_stereo.lines.detection.detector_weights import thresholds
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 
 MAX_SIDE_PX = 320  # of the middle of the views, which stands for all
@@ -35,11 +35,11 @@ def measure_span(
     images, valid = images[:, *middle], None if inside is None else inside[middle]
     lines = np.array(
         [
-            unet_probability(image, valid=valid, device=device, polarity="dark")[0]
+            unet_probability(image, PLAIN, valid=valid, device=device, polarity="dark")[0]
             for image in images
         ]
     )
-    strict, permissive = thresholds(detector_info(None)[1])
+    strict, permissive = thresholds(detector_info(PLAIN)[1])
     matches = match_views(images, lines > strict, candidates=lines > permissive, offsets=offsets)[0]
     is_matched = matches.confidence >= MIN_CONFIDENCE
     if is_matched.sum() < max(MIN_POINTS, MIN_MATCHED_FRACTION * len(is_matched)):

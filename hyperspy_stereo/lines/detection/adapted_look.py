@@ -6,14 +6,15 @@ import warnings
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import in_tiles, lines_back, resized
+from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector import Detector
+from hyperspy_stereo.lines.detection.enlarging import resample_lines
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised, scale_shape
 from hyperspy_stereo.lines.detection.scale import reduce_image
-from hyperspy_stereo.lines.detection.second_look import ENLARGEMENT, resize_crests
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
+ENLARGEMENT = 1.5  # over the scale of the detector
 MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
 
 
@@ -59,8 +60,4 @@ def look_adapted(image: np.ndarray, factor: float, network: Network) -> Maps:
     rotated = in_tiles(network, channels[:, ::-1, ::-1], multiple=network.multiple)
     line, boundary = 0.5 * (upright + rotated[:, ::-1, ::-1])
     shape = (image.shape[0], image.shape[1])
-    if factor * ENLARGEMENT > 1:
-        line = resize_crests(line, shape)
-    else:
-        line = lines_back(line, shape, factor * ENLARGEMENT)
-    return line, resized(boundary, shape).clip(0, 1)
+    return resample_lines(line, shape), resized(boundary, shape).clip(0, 1)

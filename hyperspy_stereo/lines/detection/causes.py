@@ -22,6 +22,11 @@ class Cause(IntEnum):
     LOOK_ALIKE = 11
     STRAIGHT = 12
     CLASSIFIED = 13
+    BOUNDARY = 14
+    FRINGE = 15
+    PARTICLE = 16
+    LETTERING = 17
+    UNSURE = 18
 
     @property
     def description(self) -> str:
@@ -39,6 +44,11 @@ DESCRIPTIONS = {
     Cause.LOOK_ALIKE: "fringe, curtain or particle",
     Cause.STRAIGHT: "straight through the image",
     Cause.CLASSIFIED: "artefact by DINOv2",
+    Cause.BOUNDARY: "boundary or edge",
+    Cause.FRINGE: "fringe, contour or curtain",
+    Cause.PARTICLE: "particle, void or damage",
+    Cause.LETTERING: "lettering",
+    Cause.UNSURE: "unsure",
 }
 
 

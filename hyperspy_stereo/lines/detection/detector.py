@@ -1,4 +1,4 @@
-"""The U-Net of some detector weights, ready to look at an image."""
+"""The networks of some detector weights, ready to look at an image."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 
@@ -14,6 +14,7 @@ from hyperspy_stereo.image.tiles import in_tiles
 from hyperspy_stereo.lines.detection.adaptation import Adaptation, split_state
 from hyperspy_stereo.lines.detection.detector_weights import (
     KIND,
+    PLAIN,
     DetectorWeights,
     calibrated,
     check_calibration,
@@ -21,19 +22,35 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     weights_name,
 )
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
+from hyperspy_stereo.lines.detection.verdicts import Judge
 from hyperspy_stereo.neural.device import checked_device
-from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.neural.dinov2 import MODEL, load_encoder
+from hyperspy_stereo.neural.weights import ENCODER, file_of, load_weights, restore, stamp_of
 
 Weights = DetectorWeights | str | os.PathLike | None
+Module = TypeVar("Module")
 
 
 @dataclass(frozen=True, eq=False)
 class Detector:
-    """A `network`, the `info` of its weights, and its calibrations for lines and boundaries."""
+    """The networks of some weights.
+
+    Attributes
+    ----------
+    network : Network
+        A plain U-Net. Beside a `judge`, it only takes the quick samples that choose a scale.
+    info : dict
+        The JSON of the weights.
+    calibrations : (dict, dict)
+        Tables for the probabilities of lines and of boundaries.
+    judge : Judge, optional
+        The network that asks DINOv2, and finds the lines, if the weights have one.
+    """
 
     network: Network
     info: dict[str, Any]
     calibrations: tuple[dict[str, Any], dict[str, Any]]
+    judge: Judge | None = None
 
     @property
     def threshold(self) -> float:
@@ -44,7 +61,7 @@ class Detector:
     def prefers_dark_lines(self) -> bool:
         """Whether bright lines are inverted for it; a user's own network sees them as they are."""
         is_shipped = self.info["name"] in [each.value for each in DetectorWeights]
-        return is_shipped or self.network.adapted is not None
+        return is_shipped or self.judge is not None or self.network.adapted is not None
 
     def look(self, image: np.ndarray) -> Maps:
         """Return the raw probabilities of lines and of boundaries from one pass over an image."""
@@ -62,6 +79,25 @@ def load_detector(weights: Weights = None, device: str | None = None) -> Detecto
     return _built(path, stamp_of(path), checked_device(device))
 
 
+def check_artefacts(artefacts: object, device: str | None = None) -> None:
+    """Load DINOv2 from the folder that the argument ``artefacts`` gives, if it gives one."""
+    if artefacts is None or (isinstance(artefacts, str) and artefacts in ("dinov2", MODEL)):
+        return
+    if not (isinstance(artefacts, str | os.PathLike) and _is_folder(artefacts)):
+        raise ValueError(
+            f'artefacts is {artefacts!r}, which is neither "dinov2" nor a folder that exists. '
+            f"Leave it out to download {MODEL}, or give a folder that contains that model."
+        )
+    load_encoder(checked_device(device), artefacts)
+
+
+def _is_folder(path: str | os.PathLike) -> bool:
+    try:
+        return bool(path) and Path(path).expanduser().is_dir()
+    except (OSError, RuntimeError):  # no valid name of a file, or the home of an unknown user
+        return False
+
+
 def detector_info(weights: Weights = None) -> tuple[Path, dict[str, Any]]:
     """Absolute path of `weights`, as in :func:`unet_probability`, and the content of their JSON.
 
@@ -76,29 +112,42 @@ def detector_info(weights: Weights = None) -> tuple[Path, dict[str, Any]]:
 
 @lru_cache(maxsize=4)
 def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
+    from hyperspy_stereo.neural.context_unet import ContextUNet
     from hyperspy_stereo.neural.unet import ResidualUNet, folded
 
     state, info = load_weights(path, KIND)
-    try:
-        module = ResidualUNet(**info["architecture"])
-    except TypeError as error:
-        raise ValueError(
-            f"{path.stem}.json gives the architecture {info['architecture']}, which is none of "
-            f"ResidualUNet ({error}): save the weights with network.architecture."
-        ) from error
+    start_state, adapted_state = split_state(state)
+    judge = None
+    if ENCODER in info:
+        with_context = _build(ContextUNet, info["architecture"], path)
+        restore(with_context, start_state, path.stem)
+        judge = Judge(with_context, device)
+        start_state, plain_info = load_weights(PLAIN.value, KIND)
+        module = ResidualUNet(**plain_info["architecture"])
+    else:
+        module = _build(ResidualUNet, info["architecture"], path)
     if (module.inputs, module.outputs) != (2, 2):
         raise ValueError(
             f"{path.stem} takes {module.inputs} channels and gives {module.outputs}; a detector "
             "takes the two of normalised() and gives lines and boundaries."
         )
-    start_state, adapted_state = split_state(state)
     restore(module, start_state, path.stem)
     network = Network(folded(module), device)
     if adapted_state:
         Adaptation.from_info(info)  # refuses a damaged entry before any work is done
         restore(module, adapted_state, path.stem)
         network.adapted = Network(folded(module), device)
-    return Detector(network, info, _calibrations(info))
+    return Detector(network, info, _calibrations(info), judge)
+
+
+def _build(kind: type[Module], architecture: dict[str, Any], path: Path) -> Module:
+    try:
+        return kind(**architecture)
+    except TypeError as error:
+        raise ValueError(
+            f"{path.stem}.json gives the architecture {architecture}, which is none of "
+            f"{kind.__name__} ({error}): save the weights with network.architecture."
+        ) from error
 
 
 def _calibrations(info: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
+from hyperspy_stereo.neural.dinov2 import is_switched_off
 from hyperspy_stereo.neural.weights import read_info
 
 if TYPE_CHECKING:
@@ -129,16 +130,18 @@ class DetectorWeights(Enum):
 
     Attributes
     ----------
+    LINES_3 : DetectorWeights
+        Lines and five kinds of clutter, from a U-Net that is told what DINOv2 sees.
     LINES_2 : DetectorWeights
-        Lines and boundaries, trained on simulated views and on lines painted on real pictures.
+        Lines and boundaries from a U-Net alone, which needs no download. It reads views of scans.
     LINES_1 : DetectorWeights
         Its predecessor, trained on simulated views only.
     DEFAULT : DetectorWeights
-        What is used where nothing is said.
+        What reads micrographs where nothing is said.
 
     Examples
     --------
-    >>> DetectorWeights.DEFAULT is DetectorWeights.LINES_2
+    >>> DetectorWeights.DEFAULT is DetectorWeights.LINES_3
     True
     >>> DetectorWeights.LINES_2.file
     'detector-lines-2.safetensors'
@@ -146,7 +149,8 @@ class DetectorWeights(Enum):
 
     LINES_1 = "detector-lines-1"
     LINES_2 = "detector-lines-2"
-    DEFAULT = LINES_2
+    LINES_3 = "detector-lines-3"
+    DEFAULT = LINES_3
 
     @property
     def file(self) -> str:
@@ -175,10 +179,13 @@ class DetectorWeights(Enum):
         return adapt(labels, to, self, **options)
 
 
+PLAIN = DetectorWeights.LINES_2  # the U-Net alone
+
+
 def weights_name(weights: DetectorWeights | str | os.PathLike | None) -> str:
     """Name or path of the weights that a user means, for ``load_weights``."""
     if weights is None:
-        return DetectorWeights.DEFAULT.value
+        return (PLAIN if is_switched_off() else DetectorWeights.DEFAULT).value
     if isinstance(weights, DetectorWeights):
         return weights.value
     if not isinstance(weights, str | os.PathLike):

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import numpy as np
 from scipy import ndimage
+from skimage.morphology import skeletonize
 
 from hyperspy_stereo.geometry.polyline import evenly, tangents
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.image.tiles import LIMITS, resized
+from hyperspy_stereo.image.tiles import LIMITS, lines_back, resized
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 
 CREST_OFFSETS_PX = np.arange(-2.0, 2.1, 0.5)  # across a line, over which its centre is averaged
 DRAWING_STEP_PX = 0.7
+MIN_CENTRE_PROBABILITY = 0.3
 
 
 def enlarge_lines(line: np.ndarray, shape: tuple[int, int], threshold: float) -> np.ndarray:
@@ -28,6 +30,18 @@ def enlarge_lines(line: np.ndarray, shape: tuple[int, int], threshold: float) ->
     _redraw(enlarged, candidates, line, np.minimum(line, threshold) * (faint > 0))
     _redraw(enlarged, trace_centre_lines(is_line), line, ndimage.maximum_filter(line, 3))
     return enlarged
+
+
+def resample_lines(line: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Resample a map of lines so that their crests keep their height, and stay apart."""
+    if line.shape[0] <= shape[0]:
+        return lines_back(line, shape, line.shape[0] / shape[0])
+    result = resized(line, shape).clip(0, 1)
+    rows, columns = np.nonzero(skeletonize(line > MIN_CENTRE_PROBABILITY))
+    new_rows = ((rows + 0.5) * shape[0] / line.shape[0]).astype(int)
+    new_columns = ((columns + 0.5) * shape[1] / line.shape[1]).astype(int)
+    np.maximum.at(result, (new_rows, new_columns), line[rows, columns])
+    return result
 
 
 def enlarge_labels(labels: np.ndarray, shape: tuple[int, int]) -> np.ndarray:

@@ -93,11 +93,6 @@ def read_features(image: np.ndarray, device: str | None = None) -> Features:
     return decode_outputs(_apply_network(image, device))
 
 
-def read_doubt(image: np.ndarray, device: str | None = None) -> np.ndarray:
-    """Return only the `Features.doubt` of such an image."""
-    return _decode_doubt(_apply_network(image, device))
-
-
 def _apply_network(image: np.ndarray, device: str | None) -> np.ndarray:
     network = load_network(checked_device(device))
     return in_tiles(network.logits, normalised(image), multiple=network.multiple)

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.burnt_in import picture_rows
 from hyperspy_stereo.image.ridge_detector import (
     RIM,
@@ -27,18 +28,27 @@ from hyperspy_stereo.lines.detection.area.valid_area import (
     find_excluded_area,
     with_rim,
 )
-from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
+from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.detector import Detector, Weights, load_detector
 from hyperspy_stereo.lines.detection.enlarging import enlarge_labels, enlarge_lines
+from hyperspy_stereo.lines.detection.judging import (
+    blur_filling,
+    list_scales,
+    sort_ridges,
+    take_looks,
+)
 from hyperspy_stereo.lines.detection.looks import Looks
-from hyperspy_stereo.lines.detection.marks.dinov2 import find_artefact_pieces
-from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
 from hyperspy_stereo.lines.detection.network import Maps, scale_shape
 from hyperspy_stereo.lines.detection.pieces import Pieces, trace_pieces
-from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, BRIGHT, decide_polarity
-from hyperspy_stereo.lines.detection.rules import apply_rules
+from hyperspy_stereo.lines.detection.polarity import (
+    AUTOMATIC,
+    BRIGHT,
+    Polarity,
+    decide_polarity,
+    has_dark_details,
+    read_polarity,
+)
 from hyperspy_stereo.lines.detection.scale import Scale, check_scales, choose_scale, reduce_image
-from hyperspy_stereo.lines.detection.second_look import take_second_look, with_smooth_fill
 
 CONTEXT_FRACTION = 0.05  # of the image, that the detector sees around a region
 
@@ -76,15 +86,14 @@ class Known:
 
 @dataclass(frozen=True)
 class UNetSettings:
-    """How the U-Nets detect: the arguments of `unet_probability`, and any model for `artefacts`."""
+    """How the U-Nets detect: the arguments of `unet_probability`."""
 
     weights: Weights = None
     device: str | None = None
     augment: bool = False
     straight_boundaries: bool = True
     bundles: bool = True
-    second_look: bool = False
-    artefacts: str | None = None
+    second_look: bool = True
 
 
 class Decisions(NamedTuple):
@@ -139,15 +148,8 @@ class ImageLines:
     @cached_property
     def pieces(self) -> Pieces:
         """The traced lines with their doubts. Engines that trace in space never ask for them."""
-        return trace_pieces(self.line, self.causes, self.threshold, self.decisions.scale)
-
-    def without(self, is_chosen: np.ndarray, cause: Cause) -> ImageLines:
-        """Return the maps in which some pieces (P,) are removed for a cause."""
-        is_erased = self.pieces.find_pixels(self.line > 0, is_chosen)
-        line = np.where(is_erased, np.float32(0), self.line)
-        boundary = np.where(is_erased, np.maximum(self.line, self.boundary), self.boundary)
-        causes = np.where(is_erased & (self.line > self.threshold), np.uint8(cause), self.causes)
-        return replace(self, line=line, boundary=boundary, causes=causes)
+        scale = self.decisions.scale
+        return trace_pieces(self.line, self.boundary, self.causes, self.threshold, scale)
 
 
 def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> ImageLines:
@@ -169,17 +171,22 @@ def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> Image
     if known.is_valid is None:
         area = area.without_rim(round(RIM / reduction))
 
-    # The polarity.
+    # The polarity. A judge needs none, but an image and its negative must get the same passes.
     is_judged = reduce_mask(area.is_wanted, is_dead.shape) & ~is_dead
-    polarity = decide_polarity(
-        working, is_judged, known.polarity, known.expects_dark_lines, settings.device
-    )
+    is_open = detector.judge is not None and known.polarity == AUTOMATIC
+    if is_open:
+        polarity = Polarity(has_dark_details(working), 0.0)
+    else:
+        expected = known.expects_dark_lines
+        polarity = decide_polarity(working, is_judged, known.polarity, expected, detector)
 
-    # The detection, and the rules that remove artefacts from it.
-    view = _View(working, is_dead, polarity.is_dark, enlargement=scale.factor / reduction)
+    # The detection.
+    view = _View(working, is_dead, polarity.is_dark, not is_open, scale.factor / reduction)
     likeness = measure_likeness(area.image, area.is_visible, detector)
     scales = [each / reduction for each in given_scales]
     (line, boundary), removed = _detect(view, detector, scales, likeness, settings)
+    if is_open:
+        polarity = read_polarity(working, is_judged * (line > detector.threshold))
 
     # Back to the given pixels, in which the result traces its lines and gives each piece a doubt.
     if reduction < 1:
@@ -189,19 +196,7 @@ def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> Image
         removed = enlarge_labels(removed, shape)
     decisions = Decisions(area.fraction, *scale, *polarity, likeness)
     causes = area.excluded + area.embed(removed)
-    lines = ImageLines(
-        area.embed(line), area.embed(boundary), causes, decisions, detector.threshold
-    )
-    if settings.artefacts is None:
-        return lines
-
-    # On request, a classifier judges these pieces.
-    is_visible = ~is_excluded(causes) | (causes == Cause.OUTSIDE_ROI)
-    seen = view_at_scale(fill_missing(image), is_visible, scale.factor, polarity.is_dark)
-    is_artefact = find_artefact_pieces(
-        seen, lines.pieces, scale.factor, settings.artefacts, settings.device
-    )
-    return lines.without(is_artefact, Cause.CLASSIFIED)
+    return ImageLines(area.embed(line), area.embed(boundary), causes, decisions, detector.threshold)
 
 
 def find_ridge_lines(image: np.ndarray, known: Known, settings: dict[str, Any]) -> ImageLines:
@@ -280,6 +275,7 @@ class _View(NamedTuple):
     image: np.ndarray
     is_dead: np.ndarray
     has_dark_lines: bool
+    is_polarity_known: bool
     enlargement: float
 
 
@@ -294,25 +290,31 @@ def _detect(
     is_live = ~view.is_dead
     if view.is_dead.any():  # no line runs along the edge of a dead area
         is_live = ndimage.distance_transform_edt(is_live) > RIM
-    with_dark_lines = view.image if view.has_dark_lines else -view.image
+    is_inverted = detector.prefers_dark_lines and not view.has_dark_lines
+    image = -view.image if is_inverted else view.image
 
-    looks = Looks(detector, with_dark_lines if detector.prefers_dark_lines else view.image)
-    if scales:
-        raw = looks.at_given_scales(scales, settings.augment)
+    if detector.judge is None:
+        looks = Looks(detector, image)
+        if scales:
+            raw = looks.at_given_scales(scales, settings.augment)
+        else:
+            raw = looks.around_scale(view.enlargement, is_live, settings.augment, settings.bundles)
+        line, boundary = (each * is_live for each in detector.calibrate(raw))
+        removed = np.zeros(shape, np.uint8)
+        if settings.straight_boundaries:  # a U-Net alone does not see that far
+            is_straight = through_lines(line, boundary)
+            removed[is_straight & (line > detector.threshold)] = Cause.STRAIGHT
+            boundary = np.where(is_straight, np.maximum(line, boundary), boundary)
+            line = np.where(is_straight, 0, line)
     else:
-        raw = looks.around_scale(view.enlargement, is_live, settings.augment, settings.bundles)
-    maps = detector.calibrate(raw)
-
-    second = None
-    if settings.second_look and not scales:
-        filled = with_smooth_fill(with_dark_lines, view.is_dead)
-        second = take_second_look(filled, view.enlargement, settings.device)
-        maps = second.add_to(maps)
-    maps = maps[0] * is_live, maps[1] * is_live
-    maps, removed = apply_rules(maps, detector.threshold, second, settings.straight_boundaries)
+        scales = scales or list_scales(view.enlargement, settings.second_look, settings.augment)
+        filled = blur_filling(image, view.is_dead)
+        verdicts = take_looks(detector.judge, filled, scales, view.is_polarity_known)
+        (line, boundary), removed = sort_ridges(verdicts, detector, settings.straight_boundaries)
 
     if likeness > 0:
+        maps = line, boundary
         line, boundary = with_adapted(view.image, maps, view.enlargement, detector, likeness)
-        maps = line * is_live, boundary * is_live
         removed[line > detector.threshold] = Cause.NONE
-    return (maps[0].astype(np.float32), maps[1].astype(np.float32)), removed
+    line, boundary = (np.asarray(each * is_live, np.float32) for each in (line, boundary))
+    return (line, boundary), removed * is_live

@@ -26,15 +26,15 @@ def unet_probability(
     device: str | None = None,
     straight_boundaries: bool = True,
     bundles: bool = True,
-    second_look: bool = False,
+    second_look: bool = True,
     polarity: str = AUTOMATIC,
 ) -> Maps:
     """Calibrated probabilities of dislocation lines and of boundaries in one view.
 
-    A residual U-Net sees the view in tiles that fade into each other. Samples of the view first
-    tell at which scale its lines show best, and the view is resampled to that scale. The answer is
-    the mean of a pass at that scale and two at neighbouring ones, for which the view is mirrored
-    and an uneven background removed. Nothing has to be set by hand.
+    Samples of the view first tell at which scale its lines show best, and the view is resampled to
+    that scale. The default weights are those of a U-Net that is told what DINOv2 sees. It traces
+    all that looks like a line, and says which of that is a boundary, a slip trace, a fringe, a
+    particle or lettering. Other weights are of a U-Net alone, which makes three passes.
 
     Parameters
     ----------
@@ -45,30 +45,26 @@ def unet_probability(
         ``DetectorWeights.DEFAULT``. Weights from ``adapt()`` answer as their starting weights do,
         with a warning, if the image is unlike those that they were adapted to.
     scales : "auto", float or sequence of float, default "auto"
-        "auto": by the width and the length of the lines, and 0.75 and 1.15 times that. Numbers: the
-        view is enlarged by each of them, and the mean taken; 1 is as it is.
+        "auto": by the width and the length of the lines. Numbers: the view is enlarged by each of
+        them, and the mean taken; 1 is as it is.
     augment : bool, default False
-        Five more passes, mirrored and at other scales, in the mean: slower, a little
-        better.
+        More passes at other scales: slower, a little better.
     valid : (H, W) bool, optional
         Pixels that hold data; no line is found elsewhere. By default all but constant rims.
     device : str, optional
         Where torch computes, for example "cuda"; by default the CPU.
     straight_boundaries : bool, default True
-        What runs straight from one edge of the view to another counts as a boundary or a trace,
-        unless the network was sure of it: see `image.boundaries.through_lines`. False for
-        views of long straight dislocations, such as misfit dislocations.
+        Whether what runs straight from one edge of the view to another may be a boundary or a
+        trace. False for views of long straight dislocations, such as misfit dislocations.
     bundles : bool, default True
-        Look once more, enlarged, at what may be the fringes of a fault, in case it is a bundle of
-        lines. Only with ``scales="auto"``. Takes up to half of the time where there are many.
-    second_look : bool, default False
-        Let a second network, trained on strained foils, see the view enlarged. It traces fine
-        arrays such as pile-ups, and a third moves slip traces, fringes, curtains and particles
-        to the boundaries. Only with ``scales="auto"``. A ``Micrograph`` turns it on by default.
+        Whether a U-Net alone looks once more, enlarged, at what may be the fringes of a fault, in
+        case it is a bundle of lines. Only with ``scales="auto"``.
+    second_look : bool, default True
+        Whether the default weights also see a reduced copy of the view, which takes a third as
+        long as the view itself. Only with ``scales="auto"``.
     polarity : {"auto", "dark", "bright"}, default "auto"
         Whether lines are darker or brighter than their background; "auto" reads it from the lines
-        of the view. Bright lines are inverted for the networks, which know dark ones best. Only a
-        network that you have trained yourself sees the view as it is given.
+        of the view. Only a network that you have trained yourself sees the view as it is given.
 
     Returns
     -------
@@ -76,7 +72,8 @@ def unet_probability(
         Probability of a dislocation line, about 3 px wide along each. Zeros where the image is
         constant. `detector_weights.thresholds` gives the levels of lines and candidates.
     boundary : (H, W) float32 in [0, 1]
-        Probability of a grain boundary, a fault's fringes or another extended thing.
+        Probability of a grain boundary, a fault's fringes or another extended thing. On a line of
+        the default weights, it is the probability that this line is no dislocation.
 
     Raises
     ------

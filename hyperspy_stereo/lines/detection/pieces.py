@@ -9,7 +9,6 @@ from itertools import pairwise
 
 import numpy as np
 from scipy import ndimage
-from scipy.spatial import KDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly, runs
 from hyperspy_stereo.image.sampling import nearest_values
@@ -18,11 +17,11 @@ from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 
 PIECE_PX = 30.0  # at the scale of the detector
-PIECE_RADIUS_PX = 6.0  # in a map, with the faint flanks of a line
 # A doubt is like the log odds against a dislocation, but is not calibrated.
 FAINT_DOUBT = -0.3  # of a line at the threshold
 DOUBT_PER_PROBABILITY = -2.0  # above the threshold
 REMOVED_DOUBT = 1.0
+MAX_SURE_CLUTTER = 0.3  # mean probability along a counted piece, above which it is unsure
 
 
 @dataclass(frozen=True, eq=False)
@@ -36,22 +35,25 @@ class Pieces:
     line_index : (P,) int ndarray
         The line that each piece is a part of; a line runs from junction to junction.
     causes : (P,) uint8 ndarray
-        The `Cause` for which a rule has removed each piece; 0 if none has.
+        The `Cause` for which the detector has removed each piece; 0 for the others.
     doubts : (P,) ndarray
         Negative for a piece that counts as a dislocation, and the more so the clearer it is.
+    is_unsure : (P,) bool ndarray
+        The pieces, counted or removed, that the detector could as well have judged otherwise.
     """
 
     paths: list[np.ndarray]
     line_index: np.ndarray
     causes: np.ndarray
     doubts: np.ndarray
+    is_unsure: np.ndarray
 
     @classmethod
     def of_lines(cls, lines: Sequence[np.ndarray]) -> Pieces:
         """Return the pieces of lines at the scale of the detector, whose points are 1 px apart."""
         paths, line_index = _cut_lines(lines, PIECE_PX)
-        n_pieces = len(paths)
-        return cls(paths, line_index, np.zeros(n_pieces, np.uint8), np.full(n_pieces, FAINT_DOUBT))
+        causes = np.zeros(len(paths), np.uint8)
+        return cls(paths, line_index, causes, np.full(len(paths), FAINT_DOUBT), causes > 0)
 
     @classmethod
     def concatenate(cls, groups: Sequence[Pieces]) -> Pieces:
@@ -61,6 +63,7 @@ class Pieces:
             np.concatenate([group.line_index for group in groups]),
             np.concatenate([group.causes for group in groups]),
             np.concatenate([group.doubts for group in groups]),
+            np.concatenate([group.is_unsure for group in groups]),
         )
 
     @cached_property
@@ -82,19 +85,10 @@ class Pieces:
         first, *others = (self.paths[number] for number in numbers)
         return np.vstack([first, *(path[1:] for path in others)]) if others else first
 
-    def find_pixels(self, mask: np.ndarray, is_chosen: np.ndarray) -> np.ndarray:
-        """Return the pixels of a mask that are on the chosen pieces, and nearer to no other."""
-        is_on_piece = np.zeros(mask.shape, bool)
-        if is_chosen.any():
-            is_chosen_point = np.repeat(is_chosen, [len(path) for path in self.paths])
-            pixels = np.argwhere(mask)[:, ::-1]
-            tree = KDTree(np.vstack(self.paths))
-            _, nearest = tree.query(pixels, distance_upper_bound=PIECE_RADIUS_PX)
-            is_on_piece[mask] = np.append(is_chosen_point, False)[nearest]
-        return is_on_piece
 
-
-def trace_pieces(line: np.ndarray, causes: np.ndarray, threshold: float, scale: float) -> Pieces:
+def trace_pieces(
+    line: np.ndarray, boundary: np.ndarray, causes: np.ndarray, threshold: float, scale: float
+) -> Pieces:
     """Return the pieces of the lines in a map of probabilities, and of those that were removed.
 
     The lines were detected at a `scale`, and are traced in about the pixels of that scale.
@@ -118,7 +112,9 @@ def trace_pieces(line: np.ndarray, causes: np.ndarray, threshold: float, scale: 
             piece_causes[number] = Cause.TRACE + votes[Cause.TRACE :].argmax()
     if binning > 1:
         paths = [evenly(binning * (path + 0.5) - 0.5, 1.0) for path in paths]
-    return Pieces(paths, line_index, piece_causes, doubts)
+    clutter = np.array([nearest_values(boundary, path).mean() for path in paths])
+    is_unsure = np.where(piece_causes, piece_causes == Cause.UNSURE, clutter > MAX_SURE_CLUTTER)
+    return Pieces(paths, line_index, piece_causes, doubts, is_unsure)
 
 
 def doubt_by_clarity(probability: np.ndarray, threshold: float) -> np.ndarray:

@@ -15,21 +15,16 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
-from hyperspy_stereo.image.tiles import in_tiles, resized
-from hyperspy_stereo.lines.detection.detector_weights import KIND
-from hyperspy_stereo.lines.detection.network import load_shipped, normalised
-from hyperspy_stereo.lines.detection.second_look import SECOND_WEIGHTS, equalise_contrast
-from hyperspy_stereo.neural.device import checked_device
+from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.lines.detection.detector import Detector
 
 AUTOMATIC, DARK, BRIGHT = POLARITIES = ("auto", "dark", "bright")
-WEIGHTS = "detector-lines-2"
 SAMPLE_SIDE_PX = 352  # of the part of an image that is judged
 MIN_FIRST_SCALE = 0.5  # at a smaller one, fine lines vanish
 LAPLACE_SIGMA_PX = 1.5
 DETAIL_SIGMAS_PX = (1.0, 6.0)
 MIN_LENGTH_PX = 40  # of lines; less tells nothing
 PRIOR_LENGTH_PX = 40.0  # of lines that vote for neither side, so that few votes leave a doubt
-TRACE_EXPONENT = 3  # of the probability that a line is no trace, by which its vote counts
 # Magnitudes of `Polarity.balance`:
 MIN_SURE_BALANCE = 0.25
 MIN_DISTINCT_BALANCE = 0.5  # from which an image is believed against others; fringes give less
@@ -79,8 +74,8 @@ def check_polarity(polarity: object) -> str:
 
 def find_polarity(
     image: np.ndarray,
+    detector: Detector,
     valid: np.ndarray | None = None,
-    device: str | None = None,
     expected: bool | None = None,
 ) -> Polarity:
     """Return the polarity of the lines in the `valid` pixels of an image (H, W).
@@ -95,21 +90,27 @@ def find_polarity(
     sign = 1 if has_dark_details(samples[0][0]) else -1
     is_expected = expected == (sign > 0)
     for sample, is_live in samples:
-        balance = sign * _measure_balance(sign * sample, is_live, is_expected, device)
+        balance = sign * _measure_balance(sign * sample, is_live, is_expected, detector)
         if balance:
             return Polarity(balance > 0, balance)
     return Polarity(sign > 0, 0.0)
 
 
 def decide_polarity(
-    image: np.ndarray, valid: np.ndarray, given: str, expected: bool | None, device: str | None
+    image: np.ndarray, valid: np.ndarray, given: str, expected: bool | None, detector: Detector
 ) -> Polarity:
     """Return the `given` polarity, or that of the lines and of the mode, which `expected` dark."""
     if check_polarity(given) != AUTOMATIC:
         return Polarity(given == DARK, 0.0)
-    measured = find_polarity(image, valid, device, expected)
+    measured = find_polarity(image, detector, valid, expected)
     is_dark = measured.is_dark if expected is None or measured.is_distinct else expected
     return Polarity(is_dark, measured.balance)
+
+
+def read_polarity(image: np.ndarray, line: np.ndarray) -> Polarity:
+    """Return the polarity of the lines that were found in an image, by their probability (H, W)."""
+    balance = _balance(_weigh_centre_lines(line), _measure_contrast(image))
+    return Polarity(balance > 0 if balance else has_dark_details(image), balance)
 
 
 def combine_polarities(polarities: Sequence[Polarity]) -> Polarity:
@@ -142,44 +143,40 @@ def _take_samples(image: np.ndarray, is_live: np.ndarray) -> Iterator[tuple[np.n
 
 
 def _measure_balance(
-    image: np.ndarray, is_live: np.ndarray, is_expected: bool, device: str | None
+    image: np.ndarray, is_live: np.ndarray, is_expected: bool, detector: Detector
 ) -> float:
     """Return the `Polarity.balance` of an image whose strongest details are dark."""
-    curvature = ndimage.gaussian_laplace(image - np.mean(image), LAPLACE_SIGMA_PX)
-    # The root keeps a few strong features from outvoting many lines.
-    contrast = np.sign(curvature) * np.sqrt(np.abs(curvature))
-    weights = _weigh_centre_lines(image, device) * is_live
-    may_suffice = is_expected and np.count_nonzero(weights) >= MIN_LENGTH_PX
-    if may_suffice and (balance := _balance(weights * contrast)) >= MIN_OBVIOUS_BALANCE:
+    contrast = _measure_contrast(image)
+    weights = _weigh_centre_lines(detector.look(image)[0]) * is_live
+    if is_expected and (balance := _balance(weights, contrast)) >= MIN_OBVIOUS_BALANCE:
         return balance
 
     # The networks favour dark lines, so that they must see both polarities.
-    weights += _weigh_centre_lines(-image, device) * is_live
-    if np.count_nonzero(weights) < MIN_LENGTH_PX:
-        return 0.0
-    # The flank of a bright trace is a dark line, so that a trace of either polarity silences both.
-    trace = np.maximum(_find_traces(image, device), _find_traces(-image, device))
-    undecided = PRIOR_LENGTH_PX * float(np.abs(contrast[weights > 0]).mean())
-    return _balance(weights * (1 - trace) ** TRACE_EXPONENT * contrast, undecided)
+    if detector.judge is None:
+        weights += _weigh_centre_lines(detector.look(-image)[0])
+    else:  # it leaves out slip traces and fringes, which have either polarity
+        weights = sum(
+            _weigh_centre_lines(detector.judge.look(each).line) for each in (image, -image)
+        )
+    return _balance(weights * is_live, contrast)
 
 
-def _weigh_centre_lines(image: np.ndarray, device: str | None) -> np.ndarray:
+def _measure_contrast(image: np.ndarray) -> np.ndarray:
+    """Return a measure that is positive on dark lines, and negative on bright ones."""
+    curvature = ndimage.gaussian_laplace(image - np.mean(image), LAPLACE_SIGMA_PX)
+    # The root keeps a few strong features from outvoting many lines.
+    return np.sign(curvature) * np.sqrt(np.abs(curvature))
+
+
+def _weigh_centre_lines(probability: np.ndarray) -> np.ndarray:
     """Return the squared probability along the detected centre lines, and 0 elsewhere."""
-    probability = _apply(WEIGHTS, image, device)[0]
     return skeletonize(probability > STRICT) * probability**2
 
 
-def _find_traces(image: np.ndarray, device: str | None) -> np.ndarray:
-    """Return the probability of slip traces and fringes, which have either polarity."""
-    boundary = _apply(SECOND_WEIGHTS, equalise_contrast(image), device)[1]
-    return ndimage.maximum_filter(boundary, 3)
-
-
-def _apply(weights: str, image: np.ndarray, device: str | None) -> np.ndarray:
-    network = load_shipped(weights, KIND, checked_device(device))
-    return in_tiles(network, normalised(image), multiple=network.multiple)
-
-
-def _balance(votes: np.ndarray, undecided: float = 0.0) -> float:
-    total = float(np.abs(votes).sum()) + undecided
-    return float(votes.sum()) / total if total else 0.0
+def _balance(weights: np.ndarray, contrast: np.ndarray) -> float:
+    on_lines = weights > 0
+    if np.count_nonzero(on_lines) < MIN_LENGTH_PX:
+        return 0.0
+    votes = weights[on_lines] * contrast[on_lines]
+    total = np.abs(votes).sum() + PRIOR_LENGTH_PX * np.abs(contrast[on_lines]).mean()
+    return float(votes.sum() / total) if total else 0.0

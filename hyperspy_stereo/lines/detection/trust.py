@@ -10,8 +10,9 @@ from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.smoothing import gaussian, squared_distance
+from hyperspy_stereo.image.tiles import unbinned
 from hyperspy_stereo.lines.detection.line_width import line_width
-from hyperspy_stereo.lines.detection.second_look import parallel_density
+from hyperspy_stereo.lines.detection.pieces import MAX_SURE_CLUTTER
 
 
 @dataclass(frozen=True)
@@ -30,8 +31,8 @@ class TrustLimits:
 
 LIMITS = TrustLimits()
 
-MIN_BOUNDARY_PROBABILITY = 0.3  # from which a line may be a trace or a fringe
 ARRAY_SIGMA_PX = 8.0
+DENSITY_CELL_PX = 3
 MIN_ARRAY_DENSITY = 0.09  # 1/px: parallel lines closer than 11 px
 MAX_DOUBTFUL_FRACTION = 0.3  # of the length of lines
 # Lower than `least_certainty`, which the mottle of most real foils fails on its own.
@@ -128,14 +129,33 @@ def line_statistics(
     )
 
 
+def _parallel_density(line: np.ndarray, centre: np.ndarray, sigma: float) -> np.ndarray:
+    """Return the length per area, 1/px, by which lines of one direction outweigh those across.
+
+    The mask `centre` has the centre lines of the map `line`.
+    """
+    down, right = np.gradient(gaussian(line, 1.0))
+    # With the doubled angle, both flanks of a line agree and lines at right angles cancel.
+    doubled = [gaussian(part, 2.0)[centre] for part in (right**2 - down**2, 2 * right * down)]
+    units = doubled / np.maximum(np.hypot(*doubled), 1e-12)
+    # The density varies slowly, and is summed in cells of several pixels.
+    rows, columns = np.array(np.nonzero(centre)) // DENSITY_CELL_PX
+    sums = np.zeros((2, *(-(-side // DENSITY_CELL_PX) for side in line.shape)), np.float32)
+    for total, component in zip(sums, units, strict=True):
+        np.add.at(total, (rows, columns), component)
+    # Not mirrored, which would make an array of one line along the edge.
+    sums = ndi.gaussian_filter(sums, sigma / DENSITY_CELL_PX, mode="constant", axes=(1, 2))
+    return unbinned(np.hypot(*sums) / DENSITY_CELL_PX**2, DENSITY_CELL_PX, line.shape)
+
+
 def find_doubtful(
     probability: np.ndarray, boundary: np.ndarray, threshold: float
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return the pixels of lines that are in fine arrays, and those that may be look-alikes."""
     is_line = probability > threshold
-    density = parallel_density(is_line.astype(np.float32), skeletonize(is_line), ARRAY_SIGMA_PX)
+    density = _parallel_density(is_line.astype(np.float32), skeletonize(is_line), ARRAY_SIGMA_PX)
     in_array = is_line & (density > MIN_ARRAY_DENSITY)
-    return in_array, is_line & ~in_array & (boundary > MIN_BOUNDARY_PROBABILITY)
+    return in_array, is_line & ~in_array & (boundary > MAX_SURE_CLUTTER)
 
 
 def warnings_for(
@@ -152,7 +172,7 @@ def warnings_for(
     image, probability, threshold
         As in `line_statistics`.
     boundary : (H, W) array_like, optional
-        Probability of boundaries after a second look. With it, pile-ups and lines that may be
+        Probability of clutter from the default detector. With it, pile-ups and lines that may be
         slip traces or fringes are reported, with their position.
     binning : int, default 1
         By which the arrays were binned; positions and widths are given in the unbinned pixels.

@@ -100,7 +100,7 @@ class SeriesMetadata:
     # What the user has chosen.
     roi = Entry[object](None, "the fitted region of the first image")
     keeps_look_alikes = Entry[bool](False, "whether artefacts stay among the lines")
-    artefacts = Entry[str | None](None, "the model that removed further artefacts")
+    artefacts = Entry[str | None](None, "the model that told artefacts from lines")
     marked_points = Entry[Sequence[Numbers]]((), "rows of an image, x, y in the first, x, y in it")
     outlines = Entry[Sequence[Numbers]]((), "polygons: the use, the image, and corners in px")
     chosen_fraction = Entry[float](1.0, "of the common volume, that the polygons leave")

@@ -80,13 +80,8 @@ def sam_particles(
 
 @lru_cache(maxsize=1)
 def _load(model: str) -> Any:
-    try:
-        from transformers import Sam2Model
-    except ImportError as error:
-        raise ImportError(
-            'method="sam" needs the package transformers: pip install "hyperspy_stereo[sam]", or '
-            'use method="outlines", which needs nothing more.'
-        ) from error
+    from transformers import Sam2Model
+
     try:
         return Sam2Model.from_pretrained(model).eval()
     except (OSError, ValueError) as error:

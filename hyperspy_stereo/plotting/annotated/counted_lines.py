@@ -18,6 +18,7 @@ from hyperspy_stereo.plotting.overlay import scale_bar, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 COUNTED, REMOVED, EXCLUDED = (OKABE_ITO[name] for name in ("orange", "purple", "green"))
+UNSURE = "white"  # dots on a counted or a removed line
 EXCLUDED_OPACITY = 0.35
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
 LINE_WIDTH_PT = 1.1
@@ -74,6 +75,7 @@ def draw_counted_lines(
     picture: Picture | None,
     counted: Sequence[np.ndarray],
     removed: Sequence[np.ndarray],
+    unsure: Sequence[np.ndarray],
     units: str,
 ) -> None:
     """Draw lines in their unit on a picture, with a scale bar, and a legend below the axes."""
@@ -84,6 +86,10 @@ def draw_counted_lines(
             x, y = join_with_gaps(lines) / pixel
             ax.plot(x, y, color=colour, lw=LINE_WIDTH_PT, solid_capstyle="round", gid=label)
             handles.append(Line2D([], [], color=colour, lw=2, label=label))
+    if unsure:
+        x, y = join_with_gaps(unsure) / pixel
+        ax.plot(x, y, ":", color=UNSURE, lw=LINE_WIDTH_PT, gid="unsure")
+        handles.append(Line2D([], [], ls=":", color=UNSURE, gapcolor=COUNTED, lw=2, label="unsure"))
     if picture is None:
         ax.set_aspect("equal")
         ax.invert_yaxis()

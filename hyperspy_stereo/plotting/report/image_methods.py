@@ -188,6 +188,8 @@ def _describe_findings(network: DislocationNetwork) -> list[str]:
         sentences.append(
             f"Lines were excluded as artefacts if they looked like one of these: {kinds}."
         )
+    if Kind.CLASSIFIED in aside:
+        sentences.append("Part of these were recognised by features of DINOv2 [dinov2].")
     if np.isin(line_roles(network), LOOPS).any():
         sentences.append(LOOPS_IN_SPACE if has_depths(network) else FLAT_LOOPS)
     if list_sheets(network):

@@ -29,6 +29,8 @@ from hyperspy_stereo.records.warning_classes import doubts_in_record
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
+    "dinov2": "M. Oquab et al., DINOv2: learning robust visual features without supervision, "
+    "arXiv:2304.07193 (2023).",
     "unet": "O. Ronneberger, P. Fischer and T. Brox, U-Net: convolutional networks for biomedical "
     "image segmentation, MICCAI (2015) 234, doi:10.1007/978-3-319-24574-4_28.",
     "tiltless": "E. Oveisi et al., Tilt-less 3-D electron imaging and reconstruction of complex "

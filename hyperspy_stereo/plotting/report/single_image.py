@@ -24,8 +24,8 @@ DETECTORS = {
 }
 FIGURE = '<figure><img alt="{caption}" src="{source}"><figcaption>{caption}</figcaption></figure>'
 CAPTION = (
-    "The lines that count are orange. Purple lines were removed, and green parts are no part of "
-    "the area."
+    "The lines that count are orange, and purple lines were removed. The detector is unsure of "
+    "dotted lines. Green parts are no part of the area."
 )
 
 
@@ -37,8 +37,11 @@ def describe_methods(result: ProjectedLines) -> str:
     if name := detection.get("weights", {}).get("name"):
         how += f" (weights {name})"
     sentences = [f"Dislocation lines {how} with hyperspy_stereo {record.get('version')}."]
-    if "artefacts" in detection:
-        sentences.append("A classifier on DINOv2 features removed likely artefacts.")
+    if "artefacts" in detection or "encoder" in detection.get("weights", {}):
+        sentences.append(
+            "Boundaries, fringes and particles were told from them by features of DINOv2 (Oquab et "
+            "al., arXiv:2304.07193)."
+        )
     sentences.append(f"The lines were {result._describe_check()}.")
     sentences.append(
         f"Their projected length is L = {result._with_unit(result.total_length)}, in an area of "

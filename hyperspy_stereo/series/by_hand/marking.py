@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 import numpy as np
@@ -80,7 +80,7 @@ class TracedLines:
             doubts = doubt_by_clarity(np.array(clarities), MIN_DETECTED_VISIBLE)
             line_index = numbers[pieces.line_index]
             doubts[line_index >= network.n_lines] = REMOVED_DOUBT
-            groups.append(Pieces(pieces.paths, line_index, pieces.causes, doubts))
+            groups.append(replace(pieces, line_index=line_index, doubts=doubts))
             activations.append(pool_activations(-views[source].image, pieces, 1.0))
         pieces = Pieces.concatenate(groups)
         return cls(paths, pieces, Appearances.of(np.vstack(activations), pieces))

@@ -80,7 +80,6 @@ def register_again(
         points=all_points,
         polarity=_find_polarity(metadata),
         keep_look_alikes=metadata.keeps_look_alikes,
-        artefacts=metadata.artefacts,
         min_probability=metadata.min_probability,
         show_progressbar=show_progressbar,
     )

@@ -27,6 +27,7 @@ from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.neural import dinov2
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.progress import stages
@@ -66,8 +67,8 @@ def reconstruct_images(
         record["min_probability"] = options.min_probability
     if options.keep_look_alikes:
         record["keeps_look_alikes"] = True
-    if options.artefacts is not None:
-        record["artefacts"] = options.artefacts
+    elif not dinov2.is_switched_off():
+        record["artefacts"] = dinov2.MODEL
 
     if recorded.is_planar:
         _refuse_refining(by_overlay.OBSTACLE if refine else "")
@@ -91,8 +92,6 @@ def reconstruct_images(
         obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
         if options.lines_without_depth:
             obstacle = "lines without depths were asked for"
-        if options.artefacts is not None:
-            obstacle = "artefacts were to be classified, which the fit of the contrast cannot do"
         if refine:
             _refuse_refining(obstacle)
         elif refine is not None:

@@ -23,7 +23,7 @@ from hyperspy_stereo.engines.multiview.specimen.survey import (
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.detection.features import Features
-from hyperspy_stereo.lines.detection.marks.dinov2 import find_artefact_pieces
+from hyperspy_stereo.lines.detection.judging import find_clutter
 from hyperspy_stereo.lines.detection.pieces import Pieces
 from hyperspy_stereo.lines.series.findings import (
     Kind,
@@ -33,6 +33,7 @@ from hyperspy_stereo.lines.series.findings import (
     measure_set_aside,
 )
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
@@ -64,8 +65,8 @@ def survey_specimen(
         follower=follower,
     )
     classified = []
-    if (model := record.get("artefacts")) is not None:
-        classified = [_classify_curves(view, model, device) for view in geometry.views]
+    if "artefacts" in record:
+        classified = in_threads(partial(_classify_curves, device=device), geometry.views)
     result = survey(record.get("keeps_look_alikes", False), classified=classified)
     if geometry.lines and not (result.geometry.lines or result.rings):
         warnings.warn(
@@ -78,10 +79,10 @@ def survey_specimen(
     return result
 
 
-def _classify_curves(view: LineView, model: str, device: str | None) -> list[np.ndarray]:
-    """Return the pieces (n, 2) of the curves of a view that DINOv2 takes for artefacts."""
+def _classify_curves(view: LineView, device: str | None) -> list[np.ndarray]:
+    """Return the pieces (n, 2) of the curves of a view that the detector takes for artefacts."""
     pieces = Pieces.of_lines([evenly(curve, 1.0) for curve in view.curves])
-    is_artefact = find_artefact_pieces(-view.image, pieces, 1.0, model, device)
+    is_artefact = find_clutter(-view.image, pieces.paths, device)
     return list(compress(pieces.paths, is_artefact))
 
 

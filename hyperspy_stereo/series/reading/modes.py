@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
+from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
     BRIGHT,
@@ -57,10 +58,11 @@ def choose_modes(
     if is_stated:
         measured = [Polarity(polarity == DARK, 1.0 if polarity == DARK else -1.0)] * len(images)
     else:
+        detector = load_detector(device=device)
 
         def measure(index: int) -> Polarity:
             image = images[index]
-            return find_polarity(image.intensity, image.is_valid, device, expected[index])
+            return find_polarity(image.intensity, detector, image.is_valid, expected[index])
 
         measured = in_threads(measure, range(len(images)))
 

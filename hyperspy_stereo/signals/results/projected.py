@@ -51,6 +51,8 @@ class ProjectedLines:
         The image and its valid area, for figures.
     provenance : dict
         Source files, settings, decisions, warnings and corrections.
+    unsure_lines : list of (N, 2) ndarray
+        The parts of the counted and of the removed lines of which the detector is unsure.
     """
 
     lines: list[np.ndarray]
@@ -62,6 +64,7 @@ class ProjectedLines:
     removed_causes: list[str] = field(default_factory=list)
     picture: Picture | None = None
     provenance: dict[str, Any] = field(default_factory=dict)
+    unsure_lines: list[np.ndarray] = field(default_factory=list)
 
     @cached_property
     def line_lengths(self) -> np.ndarray:
@@ -77,6 +80,11 @@ class ProjectedLines:
     def removed_length(self) -> float:
         """Projected length of the `removed_lines`, which is no part of `total_length`."""
         return float(_measure_lengths(self.removed_lines).sum())
+
+    @property
+    def unsure_length(self) -> float:
+        """Projected length of the `unsure_lines`, by which `total_length` may be off."""
+        return float(_measure_lengths(self.unsure_lines).sum())
 
     @property
     def density(self) -> float:
@@ -151,7 +159,7 @@ class ProjectedLines:
         return pool_densities(list(results))
 
     def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
-        """Show the counted and the removed lines and the excluded area on the image.
+        """Show the counted, removed and unsure lines and the excluded area on the image.
 
         The lines are vector graphics, so that the figure, saved as PDF, suits a paper.
 
@@ -167,7 +175,9 @@ class ProjectedLines:
 
         ax = chart_axes(ax, *(figsize or self._figure_size(FIGURE_WIDTH_INCH)))
         ax.set_axis_off()
-        draw_counted_lines(ax, self.picture, self.lines, self.removed_lines, self.units)
+        draw_counted_lines(
+            ax, self.picture, self.lines, self.removed_lines, self.unsure_lines, self.units
+        )
         return ax
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
@@ -226,6 +236,7 @@ class ProjectedLines:
             ("lines", f"{len(self.lines)}, {self._describe_check()}"),
             ("projected length", self._with_unit(self.total_length)),
             ("removed length", self._with_unit(self.removed_length)),
+            ("unsure length", self._with_unit(self.unsure_length)),
             ("valid area", area),
         ]
         if self._has_thickness:

@@ -18,7 +18,8 @@ from hyperspy_stereo.plotting.annotated.counted_lines import Picture
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-FORMAT, VERSION = "hyperspy_stereo projected lines", 1
+FORMAT, VERSION = "hyperspy_stereo projected lines", 2
+LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ("area", "thickness", "thickness_error", "units", "removed_causes", "provenance")
 
 
@@ -28,7 +29,7 @@ def write_archive(result: ProjectedLines, path: Path) -> Path:
     description = {"format": FORMAT, "version": VERSION}
     description |= {name: getattr(result, name) for name in SCALARS}
     arrays: dict[str, Any] = {}
-    for name in ("lines", "removed_lines"):
+    for name in LINES:
         lines = getattr(result, name)
         arrays[name] = np.vstack([np.zeros((0, 2)), *lines])
         arrays[f"sizes_of_{name}"] = np.array([len(line) for line in lines], int)
@@ -46,7 +47,7 @@ def read_archive(path: str | Path) -> dict[str, Any]:
         description = json.loads(str(archive["metadata"]))
         check_format(description, FORMAT, VERSION)
         fields = {name: description[name] for name in SCALARS}
-        for name in ("lines", "removed_lines"):
+        for name in archive.keys() & LINES:
             fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
         if "grey" in archive:
             sizes = int(archive["binning"]), float(archive["pixel_size"])

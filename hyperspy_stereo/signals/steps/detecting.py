@@ -14,8 +14,8 @@ from hyperspy_stereo.image.burnt_in import partners, picture_rows
 from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detection.causes import Cause, to_removed
-from hyperspy_stereo.lines.detection.detector import detector_info
-from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
+from hyperspy_stereo.lines.detection.detector import check_artefacts, detector_info
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
 from hyperspy_stereo.lines.detection.finding import (
     Decisions,
     ImageLines,
@@ -24,9 +24,8 @@ from hyperspy_stereo.lines.detection.finding import (
     find_lines,
     find_ridge_lines,
 )
-from hyperspy_stereo.lines.detection.marks.dinov2 import check_artefacts
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
-from hyperspy_stereo.neural.weights import ADAPTED
+from hyperspy_stereo.neural.weights import ADAPTED, ENCODER
 from hyperspy_stereo.runtime import cluster
 from hyperspy_stereo.runtime.threads import shared_threads
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
@@ -83,6 +82,8 @@ def detected(
 ) -> ViewStack:
     """Run a detector on each view and return a DislocationMap."""
     _checks.method_options(method, settings, OPTIONS, "detect_dislocations")
+    if method == "unet" and settings.get("weights") is None and _is_of_one_exposure(pair):
+        settings = settings | {"weights": PLAIN}  # which was trained on such views
     views = pair._views_array()
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
@@ -123,6 +124,8 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
     find: Callable[..., ImageLines]
     options: Any
     if method == "unet":
+        # The folder of a model is the same model, and no part of a result.
+        check_artefacts(record.pop("artefacts", None), settings.get("device"))
         path, of_weights = _describe_weights(settings.get("weights"))
         record |= of_weights
         known = replace(
@@ -135,9 +138,6 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
             record["polarity_of_mode"] = DARK if known.expects_dark_lines else BRIGHT
         names = {field.name for field in fields(UNetSettings)} & settings.keys()
         options = replace(UNetSettings(**{name: settings[name] for name in names}), weights=path)
-        if options.artefacts is not None:
-            record["artefacts"] = check_artefacts(options.artefacts)
-            options = replace(options, artefacts=record["artefacts"])
         find = find_lines
     else:
         options = {name: settings[name] for name in settings.keys() - {"holes", "roi"}}
@@ -152,7 +152,7 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
 
 def _polarity_of(views: ViewStack, settings: dict) -> str:
     # In the views of a scan, one line is dark in places and bright in others: none is inverted.
-    default = AUTOMATIC if bears_text(views) or _looked_twice(settings) else DARK
+    default = AUTOMATIC if bears_text(views) or views.n_views == 1 else DARK
     return check_polarity(settings.get("polarity", default))
 
 
@@ -170,6 +170,8 @@ def _describe_weights(weights: Any) -> tuple[Path, dict[str, Any]]:
     identity = {key: info[key] for key in ("name", "version", "sha256")}
     if Path(weights_name(weights)).suffix:
         identity["file"] = str(path)
+    if ENCODER in info:
+        identity[ENCODER] = info[ENCODER]
     strict, permissive = thresholds(info)
     return path, {"weights": identity, "threshold": strict, "candidate_threshold": permissive}
 
@@ -233,6 +235,12 @@ def bears_text(views: ViewStack) -> bool:
     return is_recorded or not views.metadata.has_item("Stereo.scan_shape")
 
 
+def _is_of_one_exposure(views: ViewStack) -> bool:
+    """Return whether several views come from a 4D scan, or from the segments of a detector."""
+    is_tiltless = views.metadata.get_item("Stereo.geometry") == "tiltless"
+    return views.n_views > 1 and (is_tiltless or not bears_text(views))
+
+
 def dense_groups(views: ViewStack) -> ViewGroups | None:
     """Views of one scan that are looked at together; None where each stands for itself."""
     if views.geometry == "tilt" or views.metadata.get_item("Stereo.incidence") is None:
@@ -292,12 +300,7 @@ def _warn(
         views = views[:2]
         numbered = {int((groups.nearest == n).argmax()): results[n] for n in range(2)}
     of_mode = record.get("polarity_of_mode")
-    warn_of_lines(views, numbered, _looked_twice(record), of_mode and of_mode == DARK)
-
-
-def _looked_twice(settings: dict) -> bool:
-    """Whether a detection with these settings had a second look."""
-    return bool(settings.get("second_look")) and isinstance(settings.get("scales", "auto"), str)
+    warn_of_lines(views, numbered, ENCODER in record["weights"], of_mode and of_mode == DARK)
 
 
 def as_map(pair: ViewStack, line, boundary, detection: dict, causes=None) -> ViewStack:

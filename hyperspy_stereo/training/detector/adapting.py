@@ -26,11 +26,12 @@ from hyperspy_stereo.lines.detection.adapted_look import look_adapted
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA
 from hyperspy_stereo.lines.detection.detector import detector_info
-from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.neural.weights import (
     ADAPTED,
+    ENCODER,
     check_target,
     file_of,
     load_weights,
@@ -96,9 +97,9 @@ def adapt(
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    A copy of the network learns the pictures, enlarged. Each half of them is held out once, to
+    A plain U-Net learns the pictures, enlarged. Each half of them is held out once, to
     measure the gain and to fit the copy's weight, calibration and threshold; then it learns all.
-    In a detection the copy is averaged with the starting weights' answer, second look included,
+    In a detection the copy is averaged with the starting weights' answer,
     but only in images that look like the given ones. All others get the same lines as before.
 
     Parameters
@@ -150,7 +151,7 @@ def adapt(
     _, info = detector_info(name)
     state, _ = load_weights(name, "detector")
     start_state, earlier_state = split_state(state)
-    same = ("architecture", "calibration", "thresholds")
+    same = ("architecture", "calibration", "thresholds", ENCODER)
     about: dict[str, Any] = {key: info[key] for key in same if key in info}
     about |= {"name": Path(to).stem, "version": "1", "kind": "detector"}
     threshold, _ = thresholds(info)
@@ -167,10 +168,13 @@ def adapt(
     if not any(example.true_centre.any() for example in labelled):
         raise ValueError("The labels contain no dislocation outside the areas called 'ignore'.")
 
-    model = ResidualUNet(**info["architecture"])
-    model.load_state_dict(start_state)
+    plain_state, plain_info = start_state, info
+    if ENCODER in info:  # the copy learns the look of a microscope, which needs no DINOv2
+        plain_state, plain_info = load_weights(PLAIN.value, "detector")
+    model = ResidualUNet(**plain_info["architecture"])
+    model.load_state_dict(plain_state)
     appearances = _appearances(model, groups + [[example] for example in guessed])
-    model.load_state_dict(earlier_state or start_state)
+    model.load_state_dict(earlier_state or plain_state)
     model, answers = _cross_train(model, groups, guessed, steps, show_progressbar)
 
     # On an image that it has learned, the copy alone would always win.

@@ -48,7 +48,7 @@ class Example:
     label : (H, W) array
         Bits of `recipe.scene`.
     start : two (H, W) arrays
-        Probabilities of lines and boundaries from the starting weights, with the second look.
+        Probabilities of lines and boundaries from the starting weights.
     threshold : float
         Probability above which the starting weights call a pixel a line.
     scale : float
@@ -102,7 +102,7 @@ class Example:
 
 def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
     """Return the labelled views of a scene, each once and without its data strip."""
-    settings = UNetSettings(weights, straight_boundaries=False, second_look=True)
+    settings = UNetSettings(weights)
     examples = []
     for view, (image, label) in enumerate(zip(scene.clean, scene.label, strict=True)):
         is_repeated = view > 0 and np.array_equal(image, scene.clean[0])

@@ -13,7 +13,6 @@ import torch
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, fit_calibration
 from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
-from hyperspy_stereo.lines.detection.second_look import look_again
 from hyperspy_stereo.neural.weights import save_weights
 from hyperspy_stereo.training.config import CALIBRATION, CRUDE, VALID
 from hyperspy_stereo.training.detector.config import ValidationSettings
@@ -22,7 +21,6 @@ from hyperspy_stereo.training.evaluation.scores import line_scores, mask_scores,
 from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene, kept_scene
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 Picture = tuple[np.ndarray, np.ndarray]  #: a view, or a probability, with its labels
 SCORES = ("f1", "precision", "recall", "cldice", "boundary_as_line")
@@ -152,31 +150,6 @@ def calibration_of(
         "threshold_scores": {"levels": levels, "f1": f1.tolist()},
         "calibration_error": errors,
         "calibration_scenes": [len(seeds[start::2]) for start in (0, 1)],
-    }
-
-
-def calibrate_second_look(
-    state: dict[str, Any], info: dict[str, Any], n_scenes: int = 200
-) -> dict[str, Any]:
-    """Calibrate the network of a second look as it is used: in one pass, on strained foils."""
-    scenes = [strained_scene(seed) for seed in CALIBRATION[:n_scenes]]
-    with tempfile.TemporaryDirectory() as temporary:
-        bare = {key: info[key] for key in ("name", "version", "kind", "architecture")}
-        weights = save_weights(Path(temporary) / f"{info['name']}.safetensors", state, bare)
-        maps = [look_again(scene.clean[0], weights) for scene in scenes]
-    tables, errors = {}, {}
-    for number, (kind, bit) in enumerate((("line", LINE), ("boundary", BOUNDARY))):
-        pairs = zip(maps, scenes, strict=True)
-        images = [(both[number], scene.label[0]) for both, scene in pairs]
-        tables[kind] = fit_calibration(*scored_pixels(images[::2], bit))
-        stated, truth = scored_pixels(images[1::2], bit)
-        before = reliability_of(stated, truth)
-        after = reliability_of(calibrated(stated, tables[kind]), truth)
-        errors[kind] = [before.error, after.error]
-    return {
-        "calibration": tables,
-        "calibration_error": errors,
-        "calibration_scenes": [len(scenes[::2]), len(scenes[1::2])],
     }
 
 

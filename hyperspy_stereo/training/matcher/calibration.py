@@ -19,7 +19,7 @@ from sklearn.neural_network import MLPClassifier, MLPRegressor
 from hyperspy_stereo.engines.matching import confidence
 from hyperspy_stereo.engines.matching.match import RawMatch, raw_matches
 from hyperspy_stereo.files.writing import check_writable, write_file
-from hyperspy_stereo.lines.detection.detector_weights import thresholds
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.matches import MatchSettings
 from hyperspy_stereo.simulation.geometric.curves import ARRANGEMENTS
@@ -122,8 +122,8 @@ def _masks(
         return np.stack([erase_pieces(m, 0.2, seed + view) for view, m in enumerate(lines)]), None
     if turn % 8 == 7:
         return np.stack([rough_mask(m, seed + view) for view, m in enumerate(lines)]), None
-    found = np.stack([unet_probability(image)[0] for image in images])
-    strict, permissive = thresholds(detector_info()[1])
+    found = np.stack([unet_probability(image, PLAIN)[0] for image in images])
+    strict, permissive = thresholds(detector_info(PLAIN)[1])
     return found > strict, found > permissive
 
 

@@ -54,6 +54,7 @@ def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
     """The pictures of a folder without the lines that the shipped detector finds, cached."""
     from skimage import io
 
+    from hyperspy_stereo.lines.detection.detector_weights import PLAIN
     from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
     paths = sorted(p for p in Path(folder).iterdir() if p.suffix.lower() in ENDINGS)
@@ -65,7 +66,7 @@ def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
         file = Path(cache) / f"{path.stem}.npz"
         if not file.exists():
             picture = io.imread(path, as_gray=True).astype(np.float32)
-            line, boundary = unet_probability(picture)
+            line, boundary = unet_probability(picture, PLAIN)
             dark, bright = np.percentile(picture, (0.5, 99.5))
             share = 0.02 + 0.9 * np.clip((picture - dark) / max(bright - dark, 1e-9), 0, 1.1)
             emptied_picture = without_lines(share, line > 0.1)

@@ -45,6 +45,7 @@ GAPS_PX = 16  # around the image
 LEGEND = {
     "━ counted": COUNTED,
     "━ removed": REMOVED,
+    "┅ unsure": COUNTED,
     "■ excluded": EXCLUDED,
     "━ just removed": LOST,
     "━ just added": GAINED,
@@ -290,7 +291,8 @@ class MicrographEditor(CorrectionPanel):
         lost, gained = (
             [p for line in each for p in state.area.clip(line)] for each in (lost, gained)
         )
-        shown = [[line / pixel for line in each] for each in (lines.removed_lines, lines.lines)]
+        kinds = lines.removed_lines, lines.lines, lines.unsure_lines
+        shown = [[line / pixel for line in each] for each in kinds]
         self._canvas.show([*shown, lost, gained], state.area.is_valid, self._clicks)
         self._figures.value = _format_figures(lines)
         self._update_copies_later()

@@ -79,8 +79,9 @@ def test_drawings_add_neither_length_nor_area(is_lazy):
 @pytest.mark.slow
 def test_removed_lines_are_measured_shown_and_saved(tmp_path):
     y, x = np.mgrid[:SIDE, :SIDE]
-    trace = np.exp(-((y - 0.2 * x - 60) ** 2) / 3)
-    image = ndimage.gaussian_filter(foil(), 0.5) - 25 * trace
+    beyond = y - 0.2 * x - 60
+    boundary = np.exp(-(beyond**2) / 3) + 0.4 * (beyond > 0)  # with a darker grain
+    image = ndimage.gaussian_filter(foil(), 0.5) - 25 * boundary
     maps = Micrograph(image).detect_dislocations()
     lines = maps.measure()
     assert lines.removed_length > 0.5 * SIDE

@@ -337,12 +337,16 @@ def test_folding_changes_nothing():
         assert torch.equal(net(x), expected)
 
 
-def test_a_processor_with_bfloat16_finds_the_same(monkeypatch):
+@pytest.mark.slow
+@pytest.mark.parametrize(("weights", "tolerance"), [("LINES_2", 0), ("LINES_3", 0.05)])
+def test_a_processor_with_bfloat16_finds_the_same(monkeypatch, weights, tolerance):
     image = drawn((128, 160), [40, 110], noise=0.05)
     found = []
     for is_supported in (lambda: False, lambda: True):
         module._built.cache_clear()
         monkeypatch.setattr(torch.cpu, "_is_avx512_bf16_supported", is_supported, raising=False)
-        found.append(unet_probability(image)[0])
-    np.testing.assert_array_equal(*found)
+        monkeypatch.setattr("hyperspy_stereo.neural.dinov2._encoders", {})
+        found.append(unet_probability(image, weights)[0])
+    module._built.cache_clear()  # or later tests would compute in a precision that is not theirs
+    np.testing.assert_allclose(*found, rtol=0, atol=tolerance)
     assert (found[0] > 0.5).any()

@@ -5,6 +5,8 @@ import pytest
 
 from benchmarks.detection.own_foils import add_noise, paint_foil
 from hyperspy_stereo import Micrograph, StereoPair
+from hyperspy_stereo.lines.detection.detector import load_detector
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.recipe.strained import strained_scene
@@ -28,7 +30,7 @@ def test_distinct_images_decide_for_those_that_were_recorded_alike():
 
 def test_an_image_and_its_negative_get_opposite_answers():
     image = foil([-30, -30, 25])
-    positive, negative = find_polarity(image), find_polarity(255 - image)
+    positive, negative = (find_polarity(each, load_detector()) for each in (image, 255 - image))
     assert positive.is_dark
     assert not negative.is_dark
     assert negative.balance == pytest.approx(-positive.balance, abs=0.01)
@@ -39,7 +41,7 @@ def test_lines_outweigh_stronger_spots_of_the_other_polarity():
     y, x = np.mgrid[:96, :96]
     for row in (15, 48, 80):
         image += 120 * np.exp(-((x - 48) ** 2 + (y - row) ** 2) / 10)
-    assert find_polarity(image).is_dark
+    assert find_polarity(image, load_detector()).is_dark
 
 
 def test_the_polarity_of_each_view_is_recorded():
@@ -48,13 +50,13 @@ def test_the_polarity_of_each_view_is_recorded():
 
 
 @pytest.mark.slow
-def test_lines_of_both_polarities_warn_unless_it_is_stated(recwarn):
+def test_lines_of_both_polarities_warn_a_plain_unet_unless_it_is_stated(recwarn):
     image = Micrograph(foil([-30, 30, -30, 30], side=128))
-    maps = image.detect_dislocations(polarity="bright")
+    maps = image.detect_dislocations(weights=PLAIN, polarity="bright")
     assert maps.metadata.Stereo.Detection.polarity == "bright"
     assert not any("polarity=" in str(warning.message) for warning in recwarn)
     with pytest.warns(ImageQualityWarning, match='State polarity="dark" or "bright"'):
-        image.detect_dislocations()
+        image.detect_dislocations(weights=PLAIN)
 
 
 @pytest.mark.slow
@@ -64,7 +66,7 @@ def test_the_mode_decides_where_the_lines_do_not(source, recwarn):
     options = {"mode": "WB-TEM"} if source == "argument" else {}
     if source == "file":
         image.metadata.General.title = "weak beam 12"
-    maps = image.detect_dislocations(**options)
+    maps = image.detect_dislocations(weights=PLAIN, **options)
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
     assert not any("polarity=" in str(warning.message) for warning in recwarn)
 
@@ -73,12 +75,12 @@ def test_the_mode_decides_where_the_lines_do_not(source, recwarn):
 def test_a_clear_negative_overrules_its_mode_with_a_warning():
     negative = -add_noise(paint_foil(0, 192)[0], np.random.default_rng(0))
     with pytest.warns(ImageQualityWarning, match="bright, as in a negative"):
-        maps = Micrograph(negative).detect_dislocations(mode="BF-TEM")
+        maps = Micrograph(negative).detect_dislocations(weights=PLAIN, mode="BF-TEM")
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
 
 
 @pytest.mark.slow
 def test_bright_slip_traces_seldom_outvote_dark_lines_in_silence():
     scenes = [strained_scene(2_580_000 + n, subject="pile-up") for n in range(12)]
-    polarities = [find_polarity(scene.clean[0]) for scene in scenes]
+    polarities = [find_polarity(scene.clean[0], load_detector()) for scene in scenes]
     assert sum(not each.is_dark and not each.is_doubtful for each in polarities) <= 2

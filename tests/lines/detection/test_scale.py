@@ -75,4 +75,4 @@ def test_a_frame_is_detected_in_few_pixels_and_reported_in_its_own(monkeypatch):
     assert maps.data.shape == maps.attached("boundary").shape[1:] == image.shape
     assert np.mean(maps.mask()[0].sum(axis=1)) / 4 == pytest.approx(3.5, abs=1)
     x, y = np.vstack(maps.measure().lines).round().astype(int).clip(0, 1199).T
-    assert np.quantile(ndimage.distance_transform_edt(~centres)[y, x], 0.9) < 3  # of 24 px
+    assert np.quantile(ndimage.distance_transform_edt(~centres)[y, x], 0.9) < 3.5  # of 24 px

@@ -45,26 +45,31 @@ def detect(image, weights):
     return Micrograph(image).detect_dislocations(weights=weights, **settings)
 
 
-@pytest.fixture(scope="module")
-def adapted(tmp_path_factory):
-    """The shipped detector, adapted to three frames of one faint pile-up; and a fourth frame."""
+def adapt_to_pile_up(folder, weights):
+    """Return some weights, adapted to three frames of one faint pile-up; and a fourth frame."""
     scene = strained_scene(2_550_110, 160, subject="pile-up")
     image, lines = scene.clean[0], scene.label[0] & LINE > 0
     noise = np.random.default_rng(0).normal(0, 0.3 * image.std(), (4, *image.shape))
     *frames, further = (labelled_pair(frame, frame, lines) for frame in image + noise)
-    to = tmp_path_factory.mktemp("adapted") / "mine.safetensors"
-    return adapting.adapt(frames, to, steps=30, show_progressbar=False), further
+    to = folder / "mine.safetensors"
+    return adapting.adapt(frames, to, weights, steps=30, show_progressbar=False), further
+
+
+@pytest.fixture(scope="module")
+def adapted(tmp_path_factory):
+    return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), None)
 
 
 @pytest.mark.slow
-def test_a_further_frame_gains_in_spite_of_the_second_look(adapted):
-    mine, frame = adapted
-    shipped, own = (detect(frame.clean[0], weights) for weights in (None, mine))
+def test_a_further_frame_gains_where_the_starting_weights_are_poor(tmp_path):
+    mine, frame = adapt_to_pile_up(tmp_path, SHIPPED)
+    shipped, own = (detect(frame.clean[0], weights) for weights in (SHIPPED, mine))
     before, after = (line_scores(maps.mask()[0], frame.label[0])["f1"] for maps in (shipped, own))
     assert after > before + 0.05
     assert mine.after > mine.before
     assert list(own.metadata.Stereo.Detection.likeness) == [1.0]
     assert "likeness" not in shipped.metadata.Stereo.Detection
+    assert load_weights(mine, "detector")[1]["format"] == 2
 
 
 @pytest.mark.slow
@@ -89,10 +94,10 @@ def test_a_longer_training_continues_from_the_adapted_network(adapted):
 
 
 @pytest.mark.slow
-def test_only_weights_with_an_adapted_network_have_the_second_format(adapted, tmp_path):
+def test_weights_have_the_lowest_format_that_describes_them(adapted, tmp_path):
     mine, _ = adapted
     plain = save_weights(tmp_path / "plain.safetensors", *load_weights(SHIPPED, "detector"))
-    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 2]
+    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 3]
 
 
 @pytest.mark.slow

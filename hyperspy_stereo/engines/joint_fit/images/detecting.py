@@ -6,13 +6,18 @@ from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
+from scipy import ndimage
 
 from hyperspy_stereo.engines.joint_fit.images.area import Area
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.polarity import DARK
-from hyperspy_stereo.lines.detection.rules import MIN_BOUNDARY_PX, find_long_boundaries
 from hyperspy_stereo.lines.detection.scale import CONTRAST_FIT_SCALES
+
+# A boundary is left out of a fit of contrast if it is this probable and this long. Shorter ones are
+# mostly the broad images of lines.
+MIN_BOUNDARY_PROBABILITY, MIN_BOUNDARY_PX, BOUNDARY_MARGIN_PX = 0.5, 100, 2
 
 
 class Detection(NamedTuple):
@@ -25,13 +30,13 @@ class Detection(NamedTuple):
 def detect_lines(image: RecordedImage, device: str | None = None) -> Detection:
     """Return the lines of any width in an image, and its boundaries."""
     known = Known(image.is_valid, polarity=DARK)
-    settings = UNetSettings(device=device, straight_boundaries=False)
+    settings = UNetSettings(PLAIN, device, straight_boundaries=False)
     at_scales = [replace(known, scales=scale) for scale in CONTRAST_FIT_SCALES]
     lines = np.max([find_lines(image.intensity, each, settings).line for each in at_scales], axis=0)
     is_boundary = np.zeros(lines.shape, bool)
     if max(lines.shape) > MIN_BOUNDARY_PX:
-        boundary = find_lines(image.intensity, known, UNetSettings(device=device)).boundary
-        is_boundary = find_long_boundaries(boundary)
+        boundary = find_lines(image.intensity, known, UNetSettings(PLAIN, device)).boundary
+        is_boundary = _find_long_boundaries(boundary)
     return Detection(lines * image.is_valid * ~is_boundary, is_boundary)
 
 
@@ -39,3 +44,11 @@ def detect_area(area: Area, device: str | None = None) -> dict[int, Detection]:
     """Return the detection in each image of an area, by its index in the series."""
     detections = [detect_lines(image, device) for image in area.images]
     return dict(zip(area.indices.tolist(), detections, strict=True))
+
+
+def _find_long_boundaries(boundary: np.ndarray) -> np.ndarray:
+    """Return the mask of the long boundaries in a map of their probability, with a margin."""
+    is_boundary = boundary > MIN_BOUNDARY_PROBABILITY
+    labels, _ = ndimage.label(ndimage.binary_dilation(is_boundary, iterations=BOUNDARY_MARGIN_PX))
+    extents = [max(side.stop - side.start for side in box) for box in ndimage.find_objects(labels)]
+    return np.append(False, np.greater(extents, MIN_BOUNDARY_PX))[labels]

@@ -144,13 +144,24 @@ class Corrected:
                 line_reasons += [reason] * len(parts)
         return lines, line_reasons
 
+    def list_unsure(self) -> list[np.ndarray]:
+        """Return the counted and the removed lines in the area that no correction has settled."""
+        pieces = self.detected.pieces
+        is_as_detected = (self.is_counted == (pieces.doubts < 0)) & (self.marks == 0)
+        lines = self._join(pieces.is_unsure & is_as_detected & ~self.is_deleted)
+        return [part for line in lines for part in self.area.clip(line)]
+
     def _join(self, is_chosen: np.ndarray) -> list[np.ndarray]:
         pieces = self.detected.pieces
         return [pieces.join(run) for run in pieces.group(is_chosen)]
 
     def reject(self, at: ArrayLike) -> Corrected:
-        """Mark the counted line at a position as false."""
-        return self._mark(self._find_line(at, self.is_counted, "counted line"), FALSE)
+        """Mark the counted line at a position as false, or else confirm a removed one as false."""
+        try:
+            is_line = self._find_line(at, self.is_counted, "counted line")
+        except ValueError:
+            is_line = self._find_line(at, ~self.is_deleted & (self.marks == 0), "counted line")
+        return self._mark(is_line, FALSE)
 
     def accept(self, at: ArrayLike) -> Corrected:
         """Mark the line at a position as true, whether it was removed or not."""

@@ -23,16 +23,19 @@ MAX_WIDTH_FRACTION, MAX_DOUBTFUL_SCALE = 1 / 40, 0.25
 def warn_of_lines(
     images: np.ndarray,
     results: dict[int, ImageLines],
-    has_second_look: bool,
+    is_judged: bool,
     expects_dark_lines: bool | None,
 ) -> None:
-    """Say which of the `results`, by the numbers of their views, are doubtful; each reason once."""
+    """Say which of the `results`, by the numbers of their views, are doubtful; each reason once.
+
+    A detector that `is_judged` by DINOv2 knows clutter, and does not depend on the polarity.
+    """
     reasons: dict[str, list[int]] = {}
     for image, (number, lines) in zip(images, results.items(), strict=True):
         doubts = [
-            *_judge_lines(image, lines, has_second_look),
+            *_judge_lines(image, lines, is_judged),
             *_judge_scale(lines),
-            *_judge_polarity(lines, expects_dark_lines),
+            *([] if is_judged else _judge_polarity(lines, expects_dark_lines)),
             *_judge_removed(lines),
         ]
         for reason in doubts:
@@ -42,7 +45,7 @@ def warn_of_lines(
         warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=6)
 
 
-def _judge_lines(image: np.ndarray, lines: ImageLines, has_second_look: bool) -> list[str]:
+def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[str]:
     """Return the doubts of the statistics of a view, in about the pixels of the detector."""
     if lines.decisions.area_fraction == 0:
         return ["no part of it shows the specimen, so that it has neither lines nor an area."]
@@ -50,7 +53,7 @@ def _judge_lines(image: np.ndarray, lines: ImageLines, has_second_look: bool) ->
     rows = slice(picture_rows(lines.causes == Cause.DRAWING).stop)
     image = binned(fill_missing(image[rows]), binning)
     probability = binned_maximum(lines.line[rows], binning)
-    boundary = binned(lines.boundary[rows], binning) if has_second_look else None
+    boundary = binned(lines.boundary[rows], binning) if is_judged else None
     return warnings_for(image, probability, lines.threshold, boundary, binning)
 
 
@@ -88,8 +91,8 @@ def _judge_removed(lines: ImageLines) -> list[str]:
         return []
     return [
         f"{lines.pieces.removed_fraction:.0%} of the detected length was removed as fringes, "
-        "traces or boundaries; plot_overlay() shows it in purple. If those are dislocations, give "
-        "second_look=False and straight_boundaries=False."
+        "traces or boundaries; plot_overlay() shows it in purple. If those are dislocations, "
+        "accept one of them in edit()."
     ]
 
 

@@ -108,6 +108,7 @@ class Measurement:
             units=self.units,
             removed_lines=[self.pixel_size * line for line in removed],
             removed_causes=causes,
+            unsure_lines=[self.pixel_size * line for line in state.list_unsure()],
             picture=self._picture._replace(is_valid=state.area.is_valid[::step, ::step]),
             provenance=self._record | {"Stereo": stereo},
         )
