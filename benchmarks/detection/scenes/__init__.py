@@ -1,0 +1,1 @@
+"""The scenes from which the detector learns: painted, simulated and measured ones."""
