@@ -18,13 +18,14 @@ ROOT = Path(__file__).resolve().parents[1]
 distributions = cache(metadata.packages_distributions)
 # Stands for an environment that holds the requirements alone (.ci/fresh makes a real one).
 WALL = """
-import importlib.abc, json, sys
+import json, sys
+from importlib.machinery import PathFinder
 blocked = set(json.loads(sys.argv[1]))
-class Wall(importlib.abc.MetaPathFinder):
-    def find_spec(self, name, path=None, target=None):
-        if name.partition(".")[0] in blocked:
-            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
-sys.meta_path.insert(0, Wall())
+class Wall(PathFinder):
+    @classmethod
+    def find_spec(cls, name, path=None, target=None):
+        return None if name.partition(".")[0] in blocked else super().find_spec(name, path, target)
+sys.meta_path[sys.meta_path.index(PathFinder)] = Wall
 """
 DETECT = """
 import numpy as np
