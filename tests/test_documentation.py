@@ -104,8 +104,9 @@ def cells_of_a_route(beginning: str, vectors: str) -> list[list[Cell]]:
 TOLERANCES = [RADIUS_PX, 100 * DEPTH_TOLERANCE]
 MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
 UNSEEN_FIGURES = [Cell(UNSEEN, "defects found"), Cell(UNSEEN, "agree")]
-# Tests of version 0.9.0 on images that are not at hand, which the detailed results quote in prose.
-UNSEEN_VECTORS, UNSEEN_FALSE_PERCENT = [9, 64], [17, 77]
+# A test of version 0.9.0 on images that are not at hand, which the detailed results quote in prose.
+UNSEEN_VECTORS = [9, 64]
+UNSEEN_LENGTH = [percent("the default, twelve", "error")]
 MARKED = [percent("none", "false fraction"), percent("three", "false fraction")]
 WORST_FOIL = percent("irradiated lamellae", RECALL, 1)
 # For each line with figures, in order and by some of its words: the sources of each of its cells.
@@ -130,7 +131,7 @@ REPEATED_CELLS = {
             [percent(SPECIMENS, UNSIGNED)],
         ],
         "at one depth": [[percent(CHAIN, BASELINE)]],
-        "measured tilt series": [MEASURED_SERIES + UNSEEN_VECTORS + UNSEEN_FALSE_PERCENT + MARKED],
+        "measured tilt series": [MEASURED_SERIES + UNSEEN_VECTORS + UNSEEN_LENGTH + MARKED],
     },
     SUMMARY: {
         "Recall is the fraction": [TOLERANCES],
@@ -146,7 +147,7 @@ REPEATED_CELLS = {
         "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
         "`six micrographs": cells_of_a_route("20 own areas", SIGNED),
         "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
-        "Expect false lines": [UNSEEN_FALSE_PERCENT],
+        "Expect false lines": [UNSEEN_LENGTH],
         "three marks": [[*MARKED, percent("three", "true length lost")]],
         "six unseen": [UNSEEN_VECTORS],
         "nine unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
