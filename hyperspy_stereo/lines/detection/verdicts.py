@@ -67,9 +67,8 @@ class Verdicts(NamedTuple):
         votes = np.sum(weights * [each.log_odds for each in passes], axis=0)
         log_odds = gaussian(votes, ALONG_SIGMA_PX) / gaussian(weights.sum(axis=0), ALONG_SIGMA_PX)
         ridge = np.average(ridges, axis=0, weights=np.square(scales))
-        return cls(
-            ridge.astype(np.float32), log_odds, np.mean([each.clutter for each in passes], axis=0)
-        )
+        clutter = np.mean([each.clutter for each in passes], axis=0)
+        return cls(ridge.astype(np.float32), log_odds, clutter)
 
     @property
     def line(self) -> np.ndarray:

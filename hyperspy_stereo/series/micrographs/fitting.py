@@ -28,6 +28,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.neural import dinov2
+from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.runtime.progress import stages
@@ -68,6 +69,7 @@ def reconstruct_images(
     if options.keep_look_alikes:
         record["keeps_look_alikes"] = True
     elif not dinov2.is_switched_off():
+        dinov2.load_encoder(checked_device(device))  # or a missing model would end the job late
         record["artefacts"] = dinov2.MODEL
 
     if recorded.is_planar:
