@@ -277,6 +277,23 @@ def paint_traces(foil: Foil) -> None:
             paint_trace(foil, foil.distance(angle + rng.normal(0, 0.008), offset, rng.random()))
 
 
+def paint_slip_systems(foil: Foil) -> None:
+    """Paint the many crossing traces of a foil that was strained, in pairs with a band between."""
+    rng = foil.rng
+    for angle in rng.uniform(0, np.pi) + np.cumsum(rng.uniform(0.5, 1.3, rng.integers(1, 4))):
+        width = log_uniform(rng, 5, 60)
+        centre, spread = rng.uniform(-0.3, 0.3), rng.uniform(0.1, 0.4)
+        along = foil.distance(angle + np.pi / 2, 0)
+        for offset in rng.normal(centre, spread, int(log_uniform(rng, 1, 8))) * SIDE_PX:
+            distance = foil.distance(angle + rng.normal(0, 0.012), offset, 1.5 * rng.random())
+            end = rng.uniform(-0.1, 1.2) * SIDE_PX
+            is_present = step((end - rng.choice([-1, 1]) * along) / 8)
+            paint_trace(foil, distance, is_present)
+            paint_trace(foil, distance - width * rng.uniform(0.9, 1.1), is_present)
+            band = step(distance) * step(width - distance) * is_present
+            foil.log += foil.contrast * rng.normal(0.1, 0.4) * band
+
+
 def _paint_twins(canvas: Canvas, contrast: float) -> None:
     painter = surroundings.twins if canvas.rng.random() < 0.5 else surroundings.lamellae
     painter(canvas, canvas.rng.uniform(0, np.pi))

@@ -28,17 +28,21 @@ from hyperspy_stereo.training.recipe.strained import strained_scene
 
 # How often each is the subject of a scene.
 SUBJECTS = {
-    "mixed": 0.2,
-    "plain": 0.03,
-    "film": 0.15,
-    "parallel": 0.08,
-    "pile-up": 0.05,
-    "strained": 0.06,
-    "bowed": 0.09,
-    "lamellae": 0.04,
-    "measured": 0.13,
-    "simulated": 0.17,
+    "mixed": 0.16,
+    "plain": 0.04,
+    "film": 0.1,
+    "parallel": 0.06,
+    "pile-up": 0.06,
+    "strained": 0.08,
+    "bowed": 0.06,
+    "slipped": 0.06,
+    "network": 0.06,
+    "cells": 0.06,
+    "lamellae": 0.03,
+    "measured": 0.11,
+    "simulated": 0.12,
 }
+WEAK_BEAM_FRACTIONS = {"film": 0.7, "parallel": 0.45, "network": 0.45, "simulated": 0.0}
 MEASURED_GROUND_FRACTION = 0.3  # of the painted scenes
 VIGNETTED_FRACTION = 0.15
 MIN_LIGHT = 0.25  # of the brightest, below which a line is not labelled
@@ -70,7 +74,7 @@ def compose_scene(seed: int, sources: Sources) -> tuple[np.ndarray, np.ndarray]:
     else:
         _paint_subject(foil, subject, sources.grounds)
 
-    weak_beam_fraction = {"film": 0.7, "parallel": 0.45, "simulated": 0.0}.get(subject, 0.15)
+    weak_beam_fraction = WEAK_BEAM_FRACTIONS.get(subject, 0.15)
     image = _expose(foil, is_weak_beam=rng.random() < weak_beam_fraction)
     return print_scene(image, foil.label, rng)
 
@@ -120,7 +124,7 @@ def _clutter_base(foil: Foil, base: Base, cluttered_fraction: float) -> None:
 
 def _paint_strained(foil: Foil, seed: int) -> None:
     """Paint a foil as in-situ straining shows it, mostly with a pile-up as faint as its grain."""
-    painted = strained_scene(seed, SIDE_PX, "pile-up" if foil.rng.random() < 0.8 else "faults")
+    painted = strained_scene(seed, SIDE_PX, "pile-up" if foil.rng.random() < 0.7 else "faults")
     foil.log = np.log(painted.clean[0])
     foil.lines -= foil.contrast  # its labels know which lines show
     for bit, own_bit in ((scene.LINE, LINE), (scene.IGNORE, IGNORE), (scene.BOUNDARY, TRACE)):
@@ -158,6 +162,16 @@ def _paint_subject(foil: Foil, subject: str, grounds: Sequence[Base]) -> None:
     elif subject == "bowed":
         fwhm = log_uniform(rng, 3, 8)
         curves = dislocations.paint_slip_band(foil, log_uniform(rng, 20, 140))
+    elif subject == "slipped":
+        curves = dislocations.paint_slip_band(foil, log_uniform(rng, 12, 90))
+        clutter.paint_slip_systems(foil)
+    elif subject == "network":
+        curves = dislocations.draw_network(rng)
+        if rng.random() < 0.4:  # the strain of the arms shades the meshes
+            foil.log += foil.contrast * rng.uniform(0.05, 0.3) * foil.field(3, 12)
+    elif subject == "cells":
+        fwhm = log_uniform(rng, 3, 10)
+        curves = dislocations.paint_cell_walls(foil)
     elif subject == "lamellae":
         curves = dislocations.paint_lamellae(foil)
     if subject == "mixed" or rng.random() < 0.45:
@@ -170,6 +184,8 @@ def _paint_subject(foil: Foil, subject: str, grounds: Sequence[Base]) -> None:
 
     n_kinds = rng.choice(4, p=[0.1, 0.45, 0.33, 0.12])
     clutter.paint_clutter(foil, n_kinds // (1 if subject == "mixed" and not is_measured else 2))
+    if subject == "cells" and rng.random() < 0.5:
+        clutter.paint_damage(foil)
     if subject == "film":
         clutter.paint_film(foil, angle)
     _paint_grain(foil, log_uniform(rng, 0.03, 0.25 if is_measured else 0.4))

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import numpy as np
 from scipy import ndimage
+from scipy.spatial import Voronoi
 
 from benchmarks.detection.scenes.clutter import paint_boundary, paint_trace
 from benchmarks.detection.scenes.foil import HALF_WIDTH_PX, SIDE_PX, Foil, bump, sometimes, step
@@ -74,6 +75,47 @@ def draw_segments(rng: np.random.Generator) -> Curves:
         angles = rng.choice(habits) + rng.normal(0, 0.15) + rng.normal(0, 0.6) * np.linspace(-1, 1)
         path = np.cumsum(np.exp(1j * angles)) * length / len(angles)
         curves.append(_to_curve(complex(*rng.uniform(0, SIDE_PX, 2)) + path))
+    return curves
+
+
+def draw_network(rng: np.random.Generator) -> Curves:
+    """Return the bowed arms of a network, whose meshes are hexagons or of any shape."""
+    mesh_px = log_uniform(rng, 20, 190)
+    numbers = np.arange(-5, 6)
+    centres = (numbers + numbers[:, None] * np.exp(1j * np.pi / 3)).ravel()
+    centres += log_uniform(rng, 0.04, 0.5) * (rng.normal(size=(len(centres), 2)) @ [1, 1j])
+    meshes = Voronoi(np.column_stack([centres.real, centres.imag]))
+    nodes = meshes.vertices @ [1, log_uniform(rng, 0.5, 2) * 1j]
+    nodes = MIDDLE + mesh_px * np.exp(1j * rng.uniform(0, np.pi)) * nodes
+    is_near = np.append(np.abs(nodes - MIDDLE) < min(3.5 * mesh_px, 1.3 * SIDE_PX), False)
+    arms = [ends for ends in meshes.ridge_vertices if is_near[ends].all()]
+    rng.shuffle(arms)
+    arms = arms[: round(len(arms) * rng.choice([1, rng.uniform(0.6, 1)]))]
+    bowing = rng.uniform(0.02, 0.16)
+    along = np.linspace(0, 1, 30)
+    curves = []
+    while arms:  # a curve fades at its ends, so it runs through as many nodes as it can
+        path = arms.pop()
+        while arm := next((ends for ends in arms if path[-1] in ends), None):
+            arms.remove(arm)
+            path.append(sum(arm) - path[-1])
+        bows = bowing * rng.normal(size=(len(path) - 1, 1)) * np.sin(np.pi * along)
+        points = nodes[path[:-1], None] + np.diff(nodes[path])[:, None] * (along + 1j * bows)
+        curves.append(_to_curve(points[:, 1:].ravel()))
+    return curves
+
+
+def paint_cell_walls(foil: Foil) -> Curves:
+    """Return tangles and lone lines, and darken the foil where they crowd."""
+    rng = foil.rng
+    curves = draw_mixed(rng, 3)[:12]
+    for angle in rng.uniform(0, np.pi, rng.integers(1, 5)):
+        curves += [lines2d.resampled(each) for each in lines2d.tangle(SIDE_PX, angle, rng)]
+    x, y, _ = np.vstack(curves[:MAX_LINES]).T
+    edges = np.arange(SIDE_PX + 1)
+    crowding = ndimage.gaussian_filter(np.histogram2d(y, x, (edges, edges))[0], rng.uniform(4, 12))
+    crowding *= foil.patches(0.5, 8, 30) / (crowding.max() + 1e-9)
+    foil.log -= foil.contrast * rng.uniform(0.5, 3) * crowding
     return curves
 
 

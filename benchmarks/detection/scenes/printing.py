@@ -9,7 +9,9 @@ from PIL import Image
 from scipy import ndimage
 
 from benchmarks.detection import lettered_scenes as letters
-from benchmarks.detection.scenes.foil import IGNORE, LETTERING, LINE, SIDE_PX, sometimes
+from benchmarks.detection.scenes.foil import IGNORE, LETTERING, LINE, SIDE_PX, X, Y, sometimes
+from hyperspy_stereo.lines.detection.judging import blur_filling
+from hyperspy_stereo.lines.detection.scale import reduce_image
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe.noise import acquire, random_recording
 
@@ -24,6 +26,7 @@ DRAWINGS = {
 }
 LETTERED_FRACTION = 0.27
 SCANNED_FRACTION = 0.15
+CUT_FRACTION = 0.12
 
 
 def print_scene(
@@ -45,11 +48,26 @@ def print_scene(
     if rng.random() < LETTERED_FRACTION:
         image = _letter(image, label, rng)
     image = ndimage.gaussian_filter(image, sometimes(rng, 0.4, 0.3, 0.9))
+    if rng.random() < CUT_FRACTION:
+        image = _cut_area(image, label, rng)
     picture = Image.fromarray(np.round(255 * image).astype(np.uint8))
     if rng.random() < 0.5:
         picture.save(file := io.BytesIO(), "JPEG", quality=int(rng.integers(45, 95)))
         picture = Image.open(file)
     return np.array(picture), label
+
+
+def _cut_area(image: np.ndarray, label: np.ndarray, rng: np.random.Generator) -> np.ndarray:
+    """Return an image with a hole or an edge that is filled as in a detection, and not labelled."""
+    radius = log_uniform(rng, 25, 900)
+    distance = max(radius + rng.uniform(-0.4, 0.4) * SIDE_PX, 0.8 * radius - 60)
+    centre = complex(SIDE_PX, SIDE_PX) / 2 + distance * np.exp(1j * rng.uniform(0, 2 * np.pi))
+    is_valid = np.abs(X + 1j * Y - centre) > radius
+    if is_valid.mean() < 0.3:
+        return image
+    filled, is_dead = reduce_image(image.astype(np.float32), is_valid, 1.0)
+    label[ndimage.maximum_filter(~is_valid, 5)] = IGNORE
+    return blur_filling(filled, is_dead).clip(0, 1)
 
 
 def _letter(image: np.ndarray, label: np.ndarray, rng: np.random.Generator) -> np.ndarray:
