@@ -125,7 +125,7 @@ def test_the_tutorial_gives_what_its_text_says(shared_data, serve_frames):
     serve_frames([np.array(Image.open(path)) for path in copies])  # they are already cropped
     code = "\n".join("".join(cell["source"]) for cell in read_code_cells())
     variables = {}
-    with pytest.warns(ImageQualityWarning, match="Much of the network may be missing"):
+    with pytest.warns(ImageQualityWarning, match="A boundary crosses the field of view"):
         exec(code.replace("allow_download=False", "allow_download=True"), variables)
     plt.close("all")
 
