@@ -85,7 +85,7 @@ class Traced:
 
 
 def list_traced(part: str) -> list[Traced]:
-    """Return the labels of the part "training", "validation" or "test"."""
+    """Return the labels of the part "training", "validation", "test" or "retraced"."""
     return [Traced.read(path) for path in sorted((FOLDER / part).glob("*.json"))]
 
 
