@@ -94,12 +94,9 @@ def main():
         print_counts("Pt/Ir, with its authors' curve", counted, data["xy_A"], data["counts"])
     if "statstem_pb" in maps:
         columns, data = maps["statstem_pb"]
-        for components in (11, None):
-            counted = columns.count_atoms("Pb", components=components)
-            number = counted.metadata.Stereo.Columns.components
-            how = "as published" if components else "guessed"
-            title = f"Pb, histogram, {number} components {how}"
-            print_counts(title, counted, data["counted_xy_A"], data["counts"])
+        counted = columns.count_atoms("Pb", components=11)
+        title = "Pb, histogram, 11 components as published"
+        print_counts(title, counted, data["counted_xy_A"], data["counts"])
 
 
 if __name__ == "__main__":

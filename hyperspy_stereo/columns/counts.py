@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike
+from scipy.spatial import KDTree
 
 from hyperspy_stereo.columns import counting, mixture
 from hyperspy_stereo.columns.lattice import find_lattice
@@ -28,6 +29,18 @@ Columns = dict[str, np.ndarray]  # to be added to the table
 USUAL, MOST = 12, 40
 #: Largest share of the beam that an annular detector gets.
 LARGEST_SHARE = 0.8
+MAX_SUPPORT_FRACTION = 0.015  # of the beam, that vacuum or a support scatters onto the detector
+SUPPORT_DISTANCE = 5.0  # Angstrom from the nearest column
+MIN_SUPPORT_AREA = 0.05  # of the image
+INTEGER_STEPS = 65535  # from 0 to 1, in an image of 8 or 16 bits that was converted to floats
+HOW_TO_NORMALISE = (
+    "beam=, what the image would show with the whole beam on the detector, or "
+    "detector=(dark, bright)"
+)
+
+
+class UncalibratedError(ValueError):
+    """Cross-sections cannot be compared with a curve; it has a cause and a remedy."""
 
 
 def counts_by_cross_section(
@@ -64,10 +77,12 @@ def counts_by_cross_section(
     places = table[["x", "y"]].to_numpy()
     for rows in table.groupby("frame").indices.values():
         chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
+    if curve is None and (chance.argmax(axis=1) == MOST).any():
+        raise UncalibratedError(f"Some columns seem to have over {MOST} atoms", HOW_TO_NORMALISE)
     if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
         warnings.warn(
             f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
-            "the simulated curve: their counts are too low. Is the image normalised correctly?",
+            "the curve: their counts are too low. Is the image normalised correctly?",
             CalibrationWarning,
             stacklevel=3,
         )
@@ -75,50 +90,42 @@ def counts_by_cross_section(
 
 
 def counts_by_histogram(
-    table: pd.DataFrame, crystal: ProjectedCrystal, components: int | None
-) -> tuple[Columns, int | None]:
-    """Return relative thickness, atoms if the histogram yields them, and its components."""
+    table: pd.DataFrame, crystal: ProjectedCrystal, components: int
+) -> tuple[Columns, int]:
+    """Return relative thickness and atoms by a histogram of some components, and their number."""
     _warn_of_other_lattice(table, crystal)
     measured = table["cross_section"].to_numpy()
-    thickness = {"thickness": measured / np.median(measured)}
     limit = mixture.max_components(len(measured))
-    if components is not None:
-        if not isinstance(components, int | np.integer) or not 1 <= components <= limit:
-            raise ValueError(
-                f"components is {components!r}, but {len(measured)} columns allow a whole number "
-                f"from 1 to {limit}: choose one from plot_histogram()."
-            )
-        probability = mixture.fit_mixture(measured, components).probability(measured)
-        return thickness | summarise_counts(probability, crystal), int(components)
-
-    def warn(consequence: str) -> None:
-        warnings.warn(
-            f"This image is not normalised to the beam, {consequence}. Choose components= from "
-            "plot_histogram(); or give beam=, what the image would show with the whole beam on "
-            "the detector, or detector=(dark, bright).",
-            CalibrationWarning,
-            stacklevel=4,
+    if not isinstance(components, int | np.integer) or not 1 <= components <= limit:
+        raise ValueError(
+            f"components is {components!r}, but {len(measured)} columns allow a whole number "
+            f"from 1 to {limit}: choose one from plot_histogram()."
         )
+    probability = mixture.fit_mixture(measured, components).probability(measured)
+    thickness = {"thickness": measured / np.median(measured)}
+    return thickness | summarise_counts(probability, crystal), int(components)
 
+
+def counts_without_calibration(
+    table: pd.DataFrame, crystal: ProjectedCrystal, lack: UncalibratedError
+) -> tuple[Columns, int | None]:
+    """Return relative thickness, atoms if the histogram has separate peaks, and their number."""
+    _warn_of_other_lattice(table, crystal)
+    measured = table["cross_section"].to_numpy()
+    columns = {"thickness": measured / np.median(measured)}
+    n_peaks = None
+    consequence = "and the histogram has no separate peaks: only relative thickness is measured"
     if (resolved := mixture.resolved_mixture(measured)) is not None:
-        warn(f"so atoms are counted by the {len(resolved.means)} peaks of its histogram")
-        counted = summarise_counts(resolved.probability(measured), crystal)
-        return thickness | counted, len(resolved.means)
-    first = table[table["frame"] == table["frame"].min()]
-    positions, cross_section = first[["x", "y"]].to_numpy(), first["cross_section"].to_numpy()
-    guess = mixture.atoms_across(positions, cross_section, crystal.spacing)
-    if guess is None or not 2 <= guess <= limit:
-        warn("and its histogram has no separate peaks: only relative thickness is measured")
-        return thickness, None
-    warn(
-        f"and its histogram has no separate peaks: {guess} components are a guess from the "
-        f"particle's width, and all counts may be off by {mixture.ASPECT_SIGMA:.0%}"
+        n_peaks = len(resolved.means)
+        columns |= summarise_counts(resolved.probability(measured), crystal)
+        consequence = f"so atoms are counted by the {n_peaks} peaks of the histogram"
+    cause, remedy = lack.args
+    warnings.warn(
+        f"{cause}, {consequence}. Choose components= from plot_histogram(), or give {remedy}.",
+        CalibrationWarning,
+        stacklevel=3,
     )
-    probability = mixture.fit_mixture(measured, guess).probability(measured)
-    totals = table.assign(atoms=probability.argmax(axis=1)).groupby("frame")["atoms"]
-    total_sigma = mixture.ASPECT_SIGMA * totals.transform("sum").to_numpy()
-    widened = counting.blurred_by_scale(probability, mixture.ASPECT_SIGMA)
-    return thickness | summarise_counts(widened, crystal) | {"total_sigma": total_sigma}, guess
+    return columns, n_peaks
 
 
 def _warn_of_other_lattice(table: pd.DataFrame, crystal: ProjectedCrystal) -> None:
@@ -146,10 +153,21 @@ def _from_zero(curve: Sequence[float]) -> np.ndarray:
     return np.append(0.0, values)
 
 
-def beam_intensity(
-    image: np.ndarray, beam: float | None, detector: ArrayLike | None
-) -> float | None:
-    """What the whole beam on the detector adds to the image; None if that is not known."""
+def check_normalised(image: np.ndarray, positions: np.ndarray, pixel: float) -> None:
+    """Raise an `UncalibratedError` unless the values of an image can be fractions of the beam."""
+    sample = image[::4, ::4].astype(float)
+    grid = 4 * pixel * np.moveaxis(np.indices(sample.shape)[::-1], 0, -1)
+    is_support = KDTree(positions).query(grid)[0] > SUPPORT_DISTANCE
+    has_offset = is_support.mean() > MIN_SUPPORT_AREA
+    has_offset = has_offset and np.median(sample[is_support]) > MAX_SUPPORT_FRACTION
+    steps = INTEGER_STEPS * sample
+    is_converted = np.abs(steps - steps.round()).max() < 0.01
+    if has_offset or is_converted or image.min() < -0.05 or image.max() > LARGEST_SHARE:
+        raise UncalibratedError("This image is not normalised to the beam", HOW_TO_NORMALISE)
+
+
+def beam_intensity(beam: float | None, detector: ArrayLike | None) -> float:
+    """Return what the whole beam on the detector adds to the image, by one of both arguments."""
     if detector is not None:
         values = np.asarray(detector, float)
         if values.size != 2:  # a scan over the detector: what is dark, and what is bright
@@ -157,11 +175,8 @@ def beam_intensity(
             on = values > middle
             values = np.array([np.median(values[~on]), values[on].mean()])
         dark, bright = values.ravel()
-    elif beam is not None:
-        dark, bright = 0.0, beam
     else:
-        share = image.min() > -0.05 and image.max() < LARGEST_SHARE
-        return 1.0 if share else None
+        dark, bright = 0.0, beam
     if not bright > dark:
         raise ValueError(
             f"with the beam on the detector the image shows more than without; got {bright:g} "

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 import numpy as np
 from scipy.cluster.hierarchy import fcluster, ward
-from scipy.spatial import Delaunay
 from scipy.special import softmax, xlogy
 
 MAX_COMPONENTS = 25
@@ -27,8 +26,6 @@ CHANNELLING_ATOMS, FIRST_SIGMA = 0.25, (0.15, 0.07)
 #: the log-odds that they are one atom apart.
 GAP_SIGMA, LOG_ODDS_OF_ONE = (0.3, 1.5), 1.5
 MIN_PROBABILITY = 1e-3  # of a count that is listed
-#: Thickness over width of a supported particle, and its relative standard deviation.
-ASPECT, ASPECT_SIGMA = 0.85, 0.3
 
 
 @dataclass(frozen=True, eq=False)
@@ -128,21 +125,3 @@ def resolved_mixture(cross_section: np.ndarray) -> Mixture | None:
     steps = np.diff(best.means)
     is_resolved = steps.min() > MIN_SEPARATION * best.sigma and steps.max() < 1.6 * steps.min()
     return best if is_resolved else None
-
-
-def atoms_across(positions: np.ndarray, cross_section: np.ndarray, spacing: float) -> int | None:
-    """Guess the atoms in a particle's thickest column from its width; None if it is no particle.
-
-    `positions` and `spacing`, the distance of the atoms in a column, are in one unit.
-    """
-    solid = cross_section > 0.15 * np.percentile(cross_section, 90)
-    if solid.sum() < 10 or np.linalg.matrix_rank(positions[solid] - positions[solid][0]) < 2:
-        return None
-    mesh = Delaunay(positions[solid])
-    rim = np.median(cross_section[solid][mesh.convex_hull])
-    if rim > 0.5 * np.percentile(cross_section, 75):  # it does not thin out: a foil
-        return None
-    corners = mesh.points[mesh.simplices]
-    area_per_column = np.median(np.abs(np.linalg.det(corners[:, 1:] - corners[:, :1])))
-    diameter = 2 * np.sqrt(solid.sum() * area_per_column / np.pi)
-    return round(ASPECT * diameter / spacing)

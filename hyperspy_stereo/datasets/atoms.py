@@ -71,7 +71,7 @@ def example_atoms(
         raise ValueError(
             f'losses is {losses!r}; 1 to {MAX_LOSSES} are possible, in a time series of "HRTEM".'
         )
-    instrument: dict[str, float | str] = {"beam_energy": 300.0}
+    instrument: dict[str, object] = {"beam_energy": 300.0}
     if mode == "HAADF":
         # Share of the beam on the detector, made by benchmarks/columns/platinum.py.
         with np.load(Path(__file__).parent / "platinum.npz") as file:
@@ -79,6 +79,7 @@ def example_atoms(
         source = 0.35  # Angstrom, standard deviation of the probe's source
         image = gaussian_filter(image.astype(float), source / step)
         instrument |= {"convergence_angle": 21.0, "acquisition_mode": "STEM"}
+        instrument |= {"detector_angles": (60.0, 160.0)}
     else:
         image, step, columns = _ceria()
         instrument |= {"acquisition_mode": "TEM"}

@@ -27,12 +27,12 @@ from hyperspy_stereo.columns.scattering import ScanSettings
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.records.provenance import record_of
 from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
     ImageQualityWarning,
     WarningLog,
 )
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle, read_detector_angles
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -297,8 +297,10 @@ class ColumnMap(SafeSaving, Signal2D):
         """Count the atoms in each column.
 
         In an annular dark-field image the cross-section of each column is compared with simulated
-        ones or, if the image is not normalised, with the histogram of all. A phase-contrast image
-        is fitted by the image that the columns would make, with focus, tilt, blur and contrast.
+        ones. That needs the energy, both angles and a normalised image. Otherwise, atoms are
+        counted only if the histogram has separate peaks, and else `thickness` is relative to the
+        median column. A phase-contrast image is fitted
+        by the image that the columns would make, with focus, tilt, blur and contrast.
         A film is fitted once, and a column's count changes between frames where the data demand it.
 
         Parameters
@@ -313,12 +315,12 @@ class ColumnMap(SafeSaving, Signal2D):
         detector : (float, float) or image, optional
             Dark field: values without and with the beam on the detector, or a scan over it.
         beam_energy : float, optional
-            keV; by default that of the metadata, else 300.
+            keV; by default that of the metadata.
         convergence_angle : float, optional
-            Dark field: half the opening angle of the probe, mrad; by default that of the metadata,
-            else 21.
+            Dark field: half the opening angle of the probe, mrad; by default that of the metadata.
         detector_angles : (float, float), optional
-            Dark field: inner and outer half-angle of the detector, mrad; 60 and 160 by default.
+            Dark field: inner and outer half-angle of the detector, mrad; by default those of a
+            Velox file.
         curve : sequence of float, optional
             Dark field: cross-sections of 0, 1, 2, ... atoms in square Angstrom in place of
             simulated ones.
@@ -341,7 +343,7 @@ class ColumnMap(SafeSaving, Signal2D):
         ------
         ValueError
             If the lattice of the image is not that of the crystal, or it shows fewer than six
-            columns.
+            columns, or the energy of a phase-contrast image is unknown.
 
         Notes
         -----
@@ -362,27 +364,30 @@ class ColumnMap(SafeSaving, Signal2D):
         table = self._detected_table()
         material = crystal_of(crystal)
         projection = projected(material, tuple(zone_axis))
-        lens = optics or Optics()
-        energy = beam_energy or self._instrument("beam_energy") or lens.beam_energy
-        pixel, scale = self._pixel(), None
+        energy = beam_energy or self._instrument("beam_energy")
+        pixel = self._pixel()
         if components is not None and (curve is not None or not self._is_dark_field()):
             raise ValueError("components= is for dark-field images without a curve=: leave it out.")
-        if self._is_dark_field() and components is None:
-            beam = None if beam is None else _checks.real_number(beam, "beam", "unit of the image")
-            scale = counts.beam_intensity(
-                frame_of(self, table["frame"].min()), beam, getattr(detector, "data", detector)
-            )
-        if scale is not None:
-            settings = self._scan_settings(
-                energy, convergence_angle, detector_angles, curve is None
-            )
-            counted = counts.counts_by_cross_section(
-                table, pixel, projection, settings, scale, curve
-            )
-        elif self._is_dark_field():
+        if self._is_dark_field() and components is not None:
             counted, components = counts.counts_by_histogram(table, projection, components)
+        elif self._is_dark_field():
+            beam = None if beam is None else _checks.real_number(beam, "beam", "unit of the image")
+            try:
+                scale = self._beam_intensity(table, beam, getattr(detector, "data", detector))
+                settings = self._scan_settings(energy, convergence_angle, detector_angles, curve)
+                counted = counts.counts_by_cross_section(
+                    table, pixel, projection, settings, scale, curve
+                )
+            except counts.UncalibratedError as lack:
+                counted, components = counts.counts_without_calibration(table, projection, lack)
         else:
-            lens, show = replace(lens, beam_energy=energy), _checks.wanted(show_progressbar)
+            if not (energy or optics):
+                raise ValueError(
+                    "The contrast of the columns depends on the beam energy, which the metadata "
+                    "lack: give it in keV, count_atoms(..., beam_energy=300)."
+                )
+            lens, show = optics or Optics(), _checks.wanted(show_progressbar)
+            lens = replace(lens, beam_energy=energy or lens.beam_energy)
             images = partial(frame_of, self), pixel, self._corner()
             count = wave_counts.count_film if self._is_film() else wave_counts.count_frames
             table, counted = count(table, *images, projection, lens, show)
@@ -408,27 +413,34 @@ class ColumnMap(SafeSaving, Signal2D):
         result.metadata.set_item(f"{TABLE}.Table", columns | counted)
         return result
 
+    def _beam_intensity(self, table: pd.DataFrame, beam: float | None, detector: Any) -> float:
+        """Return what the whole beam adds to the image, which may be normalised already."""
+        if beam is not None or detector is not None:
+            return counts.beam_intensity(beam, detector)
+        first = table[table["frame"] == table["frame"].min()]
+        positions = first[["x", "y"]].to_numpy() * angstrom(self) - self._corner()
+        counts.check_normalised(frame_of(self, table["frame"].min()), positions, self._pixel())
+        return 1.0
+
     def _scan_settings(
         self,
-        energy: float,
+        energy: float | None,
         convergence_angle: float | None,
         detector_angles: tuple[float, float] | None,
-        is_simulated: bool,
+        curve: Sequence[float] | None,
     ) -> ScanSettings:
-        """Probe and detector as given, in the metadata, or assumed with a warning."""
-        default = ScanSettings()
-        angle = convergence_angle or self._instrument("convergence_angle")
-        inner, outer = detector_angles or default.detector_angles
-        settings = ScanSettings(energy, angle or default.convergence_angle, (inner, outer))
-        if is_simulated and not (angle and detector_angles):
-            warnings.warn(
-                f"a probe of {settings.convergence_angle:g} mrad and a detector from {inner:g} to "
-                f"{outer:g} mrad are assumed: if yours differ, counts are wrong. Give "
-                "convergence_angle= and detector_angles=.",
-                CalibrationWarning,
-                stacklevel=3,
+        """Return the optics as given or in the metadata; a `curve` needs none."""
+        settings: dict[str, Any] = {
+            "beam_energy": energy,
+            "convergence_angle": convergence_angle or read_convergence_angle(self),
+            "detector_angles": tuple(detector_angles or read_detector_angles(self) or ()),
+        }
+        missing = [f"{name}=" for name, value in settings.items() if not value]
+        if missing and curve is None:
+            raise counts.UncalibratedError(
+                "The metadata lack what a simulation of the columns needs", ", ".join(missing)
             )
-        return settings
+        return ScanSettings(**{name: value for name, value in settings.items() if value})
 
     def _instrument(self, name: str) -> float | None:
         """A number of the microscope from the metadata, None where it is not there."""

@@ -71,15 +71,14 @@ def test_they_survive_slicing_saving_and_other_units(platinum, tmp_path):
 
 
 @pytest.mark.slow
-def test_an_image_that_is_not_normalised_is_counted_from_its_histogram(platinum):
+def test_an_image_that_is_not_normalised_has_only_a_relative_thickness(platinum):
     image, counted, _ = platinum
     raw = image * 5000.0
     columns = raw.detect_columns()
     with pytest.warns(UserWarning, match="not normalised to the beam"):
         relative = columns.count_atoms("Pt")
     assert relative.columns.thickness.median() == pytest.approx(1)
-    total = relative.total_atoms()
-    assert total.lowest < counted.total_atoms().atoms < total.highest
+    assert "atoms" not in relative.columns
     same = columns.count_atoms("Pt", beam=5000)
     assert (same.columns.atoms == counted.columns.atoms).mean() > 0.95
     scan = np.r_[np.zeros(500), np.full(300, 5000.0)]
@@ -166,9 +165,33 @@ def test_ceria_is_found_in_few_electrons():
 
 
 @pytest.mark.slow
-def test_settings_that_are_not_known_are_warned_of(platinum):
-    with pytest.warns(UserWarning, match="a detector from 60 to 160 mrad are assumed"):
-        platinum[1].count_atoms("Pt")
+@pytest.mark.parametrize("missing", ["beam_energy", "convergence_angle", "detector_angles"])
+def test_settings_that_are_not_known_give_no_counts(platinum, missing):
+    columns = platinum[1].deepcopy()
+    delattr(columns.metadata.Acquisition_instrument.TEM, missing)
+    with pytest.warns(UserWarning, match=f"only relative thickness.*{missing}="):
+        assert "atoms" not in columns.count_atoms("Pt").columns
+
+
+@pytest.mark.slow
+def test_the_angles_of_a_velox_detector_are_read(platinum):
+    columns = platinum[1].deepcopy()
+    del columns.metadata.Acquisition_instrument.TEM.detector_angles
+    detector = {"DetectorName": "HAADF", "CollectionAngleRange": {"begin": "0.06", "end": "0.16"}}
+    tags = {"BinaryResult": {"Detector": "HAADF"}, "Detectors": {"Detector-1": detector}}
+    columns.original_metadata.add_dictionary(tags)
+    assert columns.count_atoms("Pt").columns.atoms.equals(platinum[1].columns.atoms)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "change", [lambda data: data + 0.03, lambda data: np.round(2 * data * 255) / 255]
+)
+def test_small_floats_are_not_taken_for_fractions_of_the_beam(platinum, change):
+    image = platinum[0].deepcopy()
+    image.data = change(image.data)
+    with pytest.warns(UserWarning, match="not normalised to the beam"):
+        assert "atoms" not in image.detect_columns().count_atoms("Pt").columns
 
 
 @pytest.mark.slow

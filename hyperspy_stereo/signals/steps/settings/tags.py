@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
 ACQUISITION_MODE = "Acquisition_instrument.TEM.acquisition_mode"
+DETECTOR_ANGLES = "Acquisition_instrument.TEM.detector_angles"
 # The columns of these names in a table of notes, in degrees.
 NOTED_SCAN_ROTATION = "Stereo.Notes.scan_rotation"
 NOTED_IMAGE_ROTATION = "Stereo.Notes.image_rotation"
@@ -45,6 +46,21 @@ def read_convergence_angle(signal: Signal2D) -> float | None:
         radians = read_number(signal, "Optics.BeamConvergence", "original_metadata")
         angles.append(1e3 * (radians or 0))
     return next((angle for angle in angles if 0 < angle <= MAX_ANGLE_MRAD), None)
+
+
+def read_detector_angles(signal: Signal2D) -> tuple[float, float] | None:
+    """Return the inner and the outer semi-angle of an annular detector in mrad, if stated."""
+    if (stated := signal.metadata.get_item(DETECTOR_ANGLES)) is not None:
+        return float(stated[0]), float(stated[1])
+    name = signal.original_metadata.get_item("BinaryResult.Detector")
+    detectors = signal.original_metadata.get_item("Detectors")
+    for detector in [] if detectors is None else detectors.as_dictionary().values():
+        if detector.get("DetectorName") == name and "CollectionAngleRange" in detector:
+            inner, outer = (
+                1e3 * float(detector["CollectionAngleRange"][end]) for end in ("begin", "end")
+            )
+            return (inner, outer) if 0 < inner < outer else None
+    return None
 
 
 def read_scan_rotation(signal: Signal2D) -> float | None:
