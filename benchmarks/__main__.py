@@ -77,6 +77,7 @@ SUBJECTS = {
     "specimens": ["accuracy", "measured-loops", "rings", "loop-sizes", "found-length", "training"],
     "detection": [
         "complete",
+        "density",
         "real-pictures",
         "people-labels",
         "boxed-pictures",

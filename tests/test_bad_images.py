@@ -219,10 +219,10 @@ TABLE = {
         ValueError,
         r"\(2, 40, 64\)",
     ),
-    "masks of 0 and 100": (
-        lambda: DislocationMap.from_masks(masks() * 100, pair()),
+    "probabilities of dark lines": (
+        lambda: DislocationMap.from_masks(0.9 - 0.8 * masks(), pair()),
         ValueError,
-        "divide a mask",
+        "1 - masks",
     ),
     "a map of 255": (lambda: DislocationMap(255 * np.eye(32)).mask(), ValueError, "from 0 to 1"),
     "complex map": (lambda: DislocationMap(np.eye(32) * 1j).mask(), TypeError, "real"),
@@ -373,7 +373,6 @@ WARNED = {
         lambda: StereoPair.from_images(signal(1).as_lazy(), signal(1).as_lazy(), 8),
         "left and right are the same image",
     ),
-    "dark lines on white": (lambda: DislocationMap.from_masks(1 - masks(), pair()), "~masks"),
 }
 
 

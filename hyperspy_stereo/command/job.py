@@ -47,6 +47,15 @@ def _energy(text: str) -> float:
     return read_number(text)
 
 
+def _length(text: str) -> float:
+    from hyperspy_stereo.geometry.lengths import NUMBER_AND_UNIT, as_length
+
+    with_unit = text.replace(",", ".")
+    if NUMBER_AND_UNIT.fullmatch(with_unit):
+        return as_length(with_unit, "A length", "nm")
+    return read_number(text)
+
+
 def _method(text: str) -> str:
     if text.lower() not in ("unet", "ridge"):
         raise ValueError
@@ -101,13 +110,11 @@ class Job:
     beam_energy: float | None = _option(
         _energy, "beam energy in keV, such as 200, if the file lacks it"
     )
-    pixel: float | None = _option(
-        read_number, "pixel size or scan step in nm, if the file lacks it"
-    )
-    thickness: float | None = _option(read_number, "measured foil thickness along the beam, in nm")
+    pixel: float | None = _option(_length, "pixel size or scan step in nm, if the file lacks it")
+    thickness: float | None = _option(_length, "measured foil thickness along the beam, in nm")
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
     min_confidence: float | None = _option(read_number, "lowest confidence of a line, from 0 to 1")
-    min_length: float | None = _option(read_number, "shortest line, in nm")
+    min_length: float | None = _option(_length, "shortest line, in nm")
     device: str | None = _option(str.lower, 'where the U-Net runs, such as "cpu" or "cuda:1"')
 
     @classmethod

@@ -20,6 +20,7 @@ from hyperspy_stereo.datasets.trial import (
     checked_shape,
     describe_truth,
 )
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.modes import MODES, is_scanned
 from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.progress import stages
@@ -55,9 +56,9 @@ MAX_SHIFT_FRACTION = 0.08  # of the field, by which an operator misses the middl
 
 def simulate_image_trial(
     material: str | Path | Crystal,
-    thickness: float = 150.0,
+    thickness: Length = 150.0,
     convergence_angle: float = 10.0,
-    step: float = 3.5,
+    step: Length = 3.5,
     dose: float = 20_000.0,
     tilt: float = 15.0,
     *,
@@ -78,11 +79,11 @@ def simulate_image_trial(
     ----------
     material : str, path or Crystal
         Name of a built-in crystal, or a ``.cif`` file.
-    thickness : float
+    thickness : length
         Thickness of the foil, nm.
     convergence_angle : float
         Semi-angle of the probe and of the bright-field detector, mrad. It has no effect in TEM.
-    step : float
+    step : length
         Size of a pixel, nm.
     dose : float
         Electrons per pixel; 1 pA for 1 ms are 6,200.
@@ -120,13 +121,14 @@ def simulate_image_trial(
     """
     require(mode in MODES, "mode", f"one of {', '.join(MODES)}", mode)
     thickness = bounded(thickness, "thickness", "nm", 20, 1000)
+    step = bounded(step, "step", "nm", 0.5, 20)
     per_nm2 = 1e-18 * bounded(density, "density", "1/m²", 1e12, 5e15)
     rows, columns = shape = checked_shape(scan_shape)
     probe_mrad = bounded(convergence_angle, "convergence_angle", "mrad", 3, 40)
     microscope = Microscope(
         voltage=bounded(beam_energy, "beam_energy", "keV", 60, 1000),
         convergence_angle=probe_mrad if is_scanned(mode) else TEM_CONVERGENCE_MRAD,
-        pixel_size=bounded(step, "step", "nm", 0.5, 20),
+        pixel_size=step,
         focus_depth=thickness / 2,
         dose=bounded(dose, "dose", "electrons per pixel", 10, 1e7),
         scan=ScanNoise(row_jitter=ROW_JITTER_PX * is_scanned(mode), drift=0.0),

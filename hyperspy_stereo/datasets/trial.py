@@ -12,6 +12,7 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.strong_reflections import warn_if_faint
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.demo_scan import uncalibrated_scan
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.signals.checks import wanted
 from hyperspy_stereo.simulation.checks import bounded, is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
@@ -31,9 +32,9 @@ MIN_SIDE_PX = 32
 
 def simulate_trial(
     material: str | Path | Crystal | FoilOrientation,
-    thickness: float = 150.0,
+    thickness: Length = 150.0,
     convergence_angle: float = 45.0,
-    step: float = 3.0,
+    step: Length = 3.0,
     dose: float = 20_000.0,
     defocus: float = 180.0,
     spherical_aberration: float = 0.0,
@@ -54,11 +55,11 @@ def simulate_trial(
     material : str, path, Crystal or FoilOrientation
         Name of a built-in crystal or a ``.cif`` file, which is imaged under a usual reflection, 10
         degrees off a zone axis. A ``FoilOrientation`` sets the reflection and the beam.
-    thickness : float
+    thickness : length
         Thickness of the foil along the beam, nm.
     convergence_angle : float
         Semi-angle of the probe, mrad.
-    step : float
+    step : length
         Distance of the probe positions, nm.
     dose : float
         Electrons per position; 1 pA for 1 ms are 6,200.
@@ -90,13 +91,14 @@ def simulate_trial(
     >>> truth.score(s.reconstruct(defocus_sign=1))  # doctest: +SKIP
     """
     thickness = bounded(thickness, "thickness", "nm", 20, 1000)
+    step = bounded(step, "step", "nm", 0.5, 20)
     per_nm2 = 1e-18 * bounded(density, "density", "1/m²", 1e12, 5e15)
     rows, columns = checked_shape(scan_shape)
     focus = thickness / 2 - bounded(defocus, "defocus", "nm", -5000, 5000)
     microscope = Microscope(
         voltage=bounded(beam_energy, "beam_energy", "keV", 60, 1000),
         convergence_angle=bounded(convergence_angle, "convergence_angle", "mrad", 5, 150),
-        pixel_size=bounded(step, "step", "nm", 0.5, 20),
+        pixel_size=step,
         focus_depth=focus,
         spherical_aberration=bounded(spherical_aberration, "spherical_aberration", "mm", -5, 5),
         dose=bounded(dose, "dose", "electrons per position", 10, 1e7),

@@ -7,15 +7,24 @@ import re
 import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
+from xml.etree import ElementTree
 
-from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
+from hyperspy_stereo.geometry.pixel_size import (
+    MAX_PIXEL_NM,
+    METRES,
+    MICROMETRE,
+    known_pixel_size,
+    length_name,
+)
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
+    from hyperspy.signals import BaseSignal
 
 
 STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
+TIFF_UNITS_NM = {2: 2.54e7, 3: 1e7, 4: 1e6, 5: 1e3}  # by the tag ResolutionUnit
 # Units of angles and of reciprocal lengths.
 _RECIPROCAL = re.compile(r"[mµu]?rad|deg|°|1/.+|.+(\^?-1|⁻¹|\$\^\{-1\}\$)", re.IGNORECASE)
 # Tags of the image in Gatan's files.
@@ -33,6 +42,10 @@ def restore_pixel_sizes(signal) -> None:
         for axis in axes.signal_axes:
             if name is not None and (not isinstance(axis.units, str) or not axis.units):
                 axis.units = name
+    image_axes = axes.signal_axes
+    if len(image_axes) == 2 and all(_is_uncalibrated(axis) for axis in image_axes):
+        for axis, (size, name) in zip(image_axes, _read_tiff_pixel(signal), strict=False):
+            axis.scale, axis.offset, axis.units = size, size * axis.offset, name
     camera = signal.original_metadata.get_item("de_metadata")
     if camera is not None:  # Direct Electron, whose reader always says 1 nm
         for axis in axes.navigation_axes:
@@ -42,6 +55,47 @@ def restore_pixel_sizes(signal) -> None:
     for axis in axes._axes:
         if axis.is_uniform and (length_name(axis.units) or axis.scale == 0):
             calibrate(axis)
+
+
+def _is_uncalibrated(axis: UniformDataAxis) -> bool:
+    return axis.is_uniform and axis.scale == 1 and not (isinstance(axis.units, str) and axis.units)
+
+
+def _read_tiff_pixel(signal: BaseSignal) -> list[tuple[float, str]]:
+    """Return the size and unit of a pixel along x and y by the standard tags of a TIFF, if any."""
+    tag = signal.original_metadata.get_item
+    description = str(tag("ImageDescription", default=""))
+    if description.rstrip().endswith("OME>"):
+        pixels = ElementTree.fromstring(description).find(".//{*}Pixels[@PhysicalSizeX]")
+        stated = {} if pixels is None else pixels.attrib
+        return [
+            (float(stated[name]), stated.get(f"{name}Unit", MICROMETRE))
+            for name in ("PhysicalSizeX", "PhysicalSizeY")
+            if name in stated
+        ]
+    unit_nm = TIFF_UNITS_NM.get(tag("ResolutionUnit"), math.inf)
+    fractions = [tag(name, default=(0, 0)) for name in ("XResolution", "YResolution")]
+    sizes = [unit_nm * length / n_pixels for n_pixels, length in fractions if n_pixels]
+    # Larger pixels are those of a printer or of the camera.
+    return [(size, "nm") for size in sizes if 0 < size <= MAX_PIXEL_NM]
+
+
+def measure_pixel_aspect(signal: BaseSignal) -> float:
+    """Return the height of a signal's pixels over their width."""
+    width, height = (
+        abs(size) * METRES.get(unit, 1.0)
+        for size, unit in map(pixel_along, signal.axes_manager.signal_axes)
+    )
+    return height / width
+
+
+def refuse_oblong_pixels(signal: BaseSignal) -> None:
+    """Refuse images whose pixels one typed size cannot describe."""
+    if not math.isclose(aspect := measure_pixel_aspect(signal), 1, rel_tol=STEP_TOLERANCE):
+        raise ValueError(
+            f"The pixels are not square, but {aspect:.3g} times as high as wide, so that one "
+            "pixel_size would distort the image. Leave it out, or set the scale of each axis."
+        )
 
 
 def pixel_along(axis: UniformDataAxis) -> tuple[float, str]:
@@ -72,7 +126,7 @@ def set_step(axes: Sequence[UniformDataAxis], step: float, file_name: str) -> No
         message = f"{file_name} has steps of {x:.4g} nm in x and {y:.4g} nm in y"
         message += f", which pixel replaces by {step:g} nm."
         if not math.isclose(x, y, rel_tol=STEP_TOLERANCE):
-            message += " If the steps differ, the lines are distorted: rebin to square pixels."
+            raise ValueError(f"{message} That would distort the lines: rebin to square pixels.")
         if not all(math.isclose(own, step, rel_tol=STEP_TOLERANCE) for own in (x, y)):
             warnings.warn(message, CalibrationWarning, stacklevel=2)
     for axis, name in zip(axes, "xy", strict=True):

@@ -11,7 +11,7 @@ import hyperspy.api as hs
 import numpy as np
 from hyperspy.signals import BaseSignal
 from numpy.typing import NDArray
-from tifffile import FILETYPE, PHOTOMETRIC, TiffFile, imread
+from tifffile import FILETYPE, PHOTOMETRIC, TiffFile
 
 from hyperspy_stereo.files.paths import whole_file
 
@@ -86,17 +86,30 @@ def without_channels(data: NDArray, name: str) -> NDArray:
     return grey
 
 
-def through_palette(path: Path, data: NDArray) -> NDArray:
+def read_grey_levels(signal: BaseSignal) -> NDArray | da.Array:
+    """Return the data of a signal as grey levels, also if its file has colours or a palette."""
+    tag = signal.original_metadata.get_item
+    is_indexed = tag("PhotometricInterpretation") == PHOTOMETRIC.PALETTE
+    return without_colour(through_palette(signal.data, tag("ColorMap") if is_indexed else None))
+
+
+def as_grey_signal(signal: BaseSignal) -> BaseSignal:
+    """Return a signal whose data are grey levels, and which says so."""
+    grey = read_grey_levels(signal)
+    if grey is signal.data:
+        return signal
+    signal = signal._deepcopy_with_new_data(grey)
+    if signal.original_metadata.has_item("ColorMap"):
+        signal.original_metadata.PhotometricInterpretation = int(PHOTOMETRIC.MINISBLACK)
+    return signal
+
+
+def through_palette(data: NDArray, palette: NDArray | None) -> NDArray:
     """Return the grey levels that the numbers of an indexed TIFF stand for; other data as they are.
 
     Numbers that are displayed in false colours or from black to white are the measured values.
     """
-    if path.suffix.lower() not in TIFF or data.dtype.kind != "u":
-        return data
-    with TiffFile(path) as tiff:
-        page = tiff.pages.first
-        palette = page.colormap if page.photometric == PHOTOMETRIC.PALETTE else None
-    if palette is None:
+    if palette is None or data.dtype.kind != "u" or np.shape(palette)[1] != 256**data.itemsize:
         return data
     if data.dtype.itemsize == 1 and palette.max() > 255:  # some programs write palettes of 8 bits
         palette = palette // 256
@@ -130,10 +143,13 @@ def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array
 def _read_image(path: Path) -> NDArray:
     read = picture(path)
     if read is None and path.suffix.lower() in TIFF:
-        read = imread(path)  # making a signal of each would take ten times as long
+        with TiffFile(path) as tiff:  # making a signal of each would take ten times as long
+            page = tiff.pages.first
+            is_indexed = page.photometric == PHOTOMETRIC.PALETTE
+            read = through_palette(tiff.asarray(), page.colormap if is_indexed else None)
         read = read if read.ndim == 2 else None
     if read is None:
-        read = np.asarray(without_colour(hs.load(path).data))
+        read = np.asarray(read_grey_levels(hs.load(path)))
         while read.ndim > 2 and len(read) == 1:  # a series of one image
             read = read[0]
     return read
@@ -145,7 +161,6 @@ def _images(paths: Sequence[Path], shape: tuple[int, ...], dtype: np.dtype) -> N
     for image, path in zip(images, paths, strict=True):
         with whole_file(path, "image"):
             read = _read_image(path)
-        read = through_palette(path, read)
         if read.shape != shape:
             raise ValueError(
                 f"{path.name} contains {read.shape[::-1]} px, the first file {shape[::-1]}: "

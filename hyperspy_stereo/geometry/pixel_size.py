@@ -20,7 +20,7 @@ METRES = {
 ALSO_CALLED = {
     **dict.fromkeys(("picometer", "picometre"), "pm"),
     **dict.fromkeys(("ang", "angstrom", "angström", "ångström"), "Å"),
-    **dict.fromkeys(("nanometer", "nanometre"), "nm"),
+    **dict.fromkeys(("nm", "nanometer", "nanometre"), "nm"),
     **dict.fromkeys(("micrometer", "micrometre", "micron"), MICROMETRE),
     **dict.fromkeys(("millimeter", "millimetre"), "mm"),
     **dict.fromkeys(("meter", "metre"), "m"),
@@ -29,6 +29,7 @@ ALSO_CALLED = {
 # Metres. Far below the wavelength of the electrons, and a field of view of some millimetres. What
 # lies beyond are numbers that stand for "unknown", and the dots per inch of a printer.
 SMALLEST, LARGEST = 1e-13, 1e-5
+MAX_PIXEL_NM = 200.0  # that can show a dislocation
 
 
 def length_name(units: object) -> str | None:

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.geometry import views
+from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
@@ -86,14 +87,15 @@ class Rescaling:
 
 
 def rescaling(
-    before: ViewGeometry, pixel_size: float | None, stereo_angle: float | None, units: str | None
+    before: ViewGeometry, pixel_size: Length | None, stereo_angle: float | None, units: str | None
 ) -> Rescaling:
     """Check the arguments of ``rescale()``, and return the change that they ask for."""
+    pixel_size, units = as_pixel_size(pixel_size, units)
     new_units = before.units if units is None else length_name(units) or units
     if units is not None and new_units != "px" and new_units not in METRES:
         raise ValueError(f'units must be "px" or a length such as "nm", got {units!r}.')
     if pixel_size is not None:
-        if not isinstance(pixel_size, Real) or not 0 < pixel_size < np.inf:
+        if not isinstance(pixel_size, Real) or not 0 < float(pixel_size) < np.inf:
             raise ValueError(f"pixel_size must be a number above 0, got {pixel_size!r}.")
     elif new_units == before.units:
         pixel_size = before.pixel_size

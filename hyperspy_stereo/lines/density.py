@@ -228,11 +228,13 @@ def continued_lines(lines: Sequence[np.ndarray], pixel_size: float = 1.0) -> np.
     size = np.linalg.norm(gap, axis=1)
     # Ends may overlap a little; how far they miss each other counts, not the direction of the gap.
     allowed = LIMITS.miss + np.tan(np.radians(LIMITS.turn / 2)) * size
-    meet = (out[a] * out[b]).sum(axis=1) < -np.cos(np.radians(LIMITS.turn))
+    alignment = (out[a] * out[b]).sum(axis=1)
+    meet = alignment < -np.cos(np.radians(LIMITS.turn))
     for end, way in ((a, gap), (b, -gap)):
         ahead = (way * out[end]).sum(axis=1)
         offset = np.linalg.norm(way - ahead[:, None] * out[end], axis=1)
         meet &= (ahead > -LIMITS.miss) & (offset < allowed) & (size < length[end])
+    size = size + 1e-3 * alignment  # where several lines meet, each goes on straightest
     a, b, size = a[meet], b[meet], size[meet]
     nearest = np.full(len(ends), np.inf)
     for end in (a, b):

@@ -12,6 +12,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
+from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
     as_line_index,
@@ -157,7 +158,7 @@ class LineSet(Calibrated, WithProvenance):
 
     def rescale(
         self,
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         stereo_angle: float | None = None,
         units: str | None = None,
     ) -> Self:
@@ -165,8 +166,8 @@ class LineSet(Calibrated, WithProvenance):
 
         Parameters
         ----------
-        pixel_size : float, optional
-            True size of a pixel of the views, in `units`.
+        pixel_size : length, optional
+            True size of a pixel of the views; a bare number is in `units`.
         stereo_angle : float, optional
             True angle between the outermost views, degrees; depths and their errors follow it.
         units : str, optional
@@ -182,7 +183,7 @@ class LineSet(Calibrated, WithProvenance):
         --------
         >>> from hyperspy_stereo import DislocationNetwork
         >>> lines = DislocationNetwork([[0, 0, 0], [30, 0, 40]], [0, 0])
-        >>> lines.rescale(pixel_size=2.0, units="nm").total_length
+        >>> lines.rescale(pixel_size="2 nm").total_length
         100.0
         """
         from hyperspy_stereo.lines.record.parts import hand_on_rescaled
@@ -332,15 +333,18 @@ class LineSet(Calibrated, WithProvenance):
         """1-sigma of a thickness that was set, in :attr:`units`; None if none was."""
         return None if self._foil_thickness is None else self._foil_thickness[1]
 
-    def set_foil_thickness(self, thickness: float, error: float = 0.0) -> Self:
-        """Set the thickness of the foil and its 1-sigma, in :attr:`units`; returns this network.
+    def set_foil_thickness(self, thickness: Length, error: Length = 0.0) -> Self:
+        """Set the thickness of the foil and its 1-sigma, and return this network.
+
+        Give them as "150 nm" or as a quantity; a bare number is in :attr:`units`.
 
         Raises
         ------
         ValueError, TypeError
-            If the thickness is not a positive number, or the error is negative or not finite.
+            If no foil has this thickness, or the error is negative or larger than the thickness.
         """
         depth = float(np.ptp(np.quantile(self.points[:, 2], [0.1, 0.9]))) if len(self.points) else 0
+        thickness, error = as_foil_thickness(thickness, error, self.units)
         self._foil_thickness = check_thickness(thickness, error, self.units, depth)
         return self
 
@@ -389,7 +393,7 @@ class LineSet(Calibrated, WithProvenance):
         """Unit of :attr:`density`."""
         return "m^-2" if self.units in METRES else f"{self.units}^-2"
 
-    def small_loops(self, max_diameter: float | None = None) -> SmallLoops:
+    def small_loops(self, max_diameter: Length | None = None) -> SmallLoops:
         """Return the diameters and the number density of small loops, and the density without them.
 
         :attr:`density` includes their length, which after irradiation may exceed that of all other
@@ -397,7 +401,7 @@ class LineSet(Calibrated, WithProvenance):
 
         Parameters
         ----------
-        max_diameter : float, optional
+        max_diameter : length, optional
             Diameter below which a closed line is a small loop, in :attr:`units`. By default 25 nm,
             or 11 px if that is more. If loops were fitted to a series of images, all of them count.
 

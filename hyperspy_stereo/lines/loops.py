@@ -9,8 +9,8 @@ import numpy as np
 import pandas as pd
 from scipy.spatial.distance import pdist
 
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
 from hyperspy_stereo.lines.record.labels import labels_of
@@ -112,12 +112,12 @@ def measure_diameters(network: LineSet) -> tuple[np.ndarray, np.ndarray]:
     return diameters, errors * diameters
 
 
-def measure_small_loops(network: LineSet, max_diameter: float | None) -> SmallLoops:
+def measure_small_loops(network: LineSet, max_diameter: Length | None) -> SmallLoops:
     """See `DislocationNetwork.small_loops`."""
     if max_diameter is None:
         has_fitted_loops = np.isin(line_roles(network), LOOPS).any()
         max_diameter = np.inf if has_fitted_loops else _spot_diameter(network)
-    elif as_number(max_diameter, "max_diameter", network.units) <= 0:
+    elif (max_diameter := as_length(max_diameter, "max_diameter", network.units)) <= 0:
         raise ValueError(
             f"max_diameter is a length above 0, in {network.units}; {max_diameter!r} was given."
         )

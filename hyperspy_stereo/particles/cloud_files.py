@@ -23,7 +23,7 @@ from hyperspy_stereo.files.vtp import (
 )
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.affine import as_affine
-from hyperspy_stereo.geometry.points import as_shape
+from hyperspy_stereo.geometry.points import as_shape, check_thickness
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
 from hyperspy_stereo.records.provenance import record_from_text
@@ -128,7 +128,8 @@ def load_cloud(cls: type[ParticleCloud], path: str | Path) -> ParticleCloud:
         cloud.to_scan = as_affine(meta.get("to_scan", recorded.get("view_transform")))
         cloud.scan_shape = as_shape(meta.get("scan_shape", recorded.get("scan_shape")))
         if meta["thickness"] is not None:
-            cloud.set_thickness(*meta["thickness"])
+            thickness, error = meta["thickness"]
+            cloud._thickness = check_thickness(thickness, error, cloud.units)
         return cloud
 
 

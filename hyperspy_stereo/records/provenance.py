@@ -233,3 +233,13 @@ def variable_name(value: Any, default: str) -> str:
         return default
     known = (name for name, other in names.items() if other is value and name[0] != "_")
     return next(known, default)
+
+
+def as_code(value: Any, name: str) -> str:
+    """Return an argument as code that runs in a notebook which has imported HyperSpy as hs."""
+    if type(value).__module__ == "hyperspy.roi":
+        numbers = ", ".join(f"{key}={each!r}" for key, each in plain(value.parameters).items())
+        return f"hs.roi.{type(value).__name__}({numbers})"
+    if hasattr(value, "magnitude"):
+        return repr(str(value))
+    return variable_name(value, name) if hasattr(value, "data") and np.ndim(value) else repr(value)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
@@ -25,9 +26,10 @@ class GivenThickness(NamedTuple):
     error: float = 0.0
 
     @classmethod
-    def checked(cls, given: float | Sequence[float]) -> GivenThickness:
+    def checked(cls, given: Length | Sequence[Length]) -> GivenThickness:
         """Read the argument ``foil_thickness``."""
-        numbers = np.ravel(checks.number_array(given, "foil_thickness")).astype(float)
+        in_nm = as_lengths(given, "foil_thickness", "nm")
+        numbers = np.ravel(checks.number_array(in_nm, "foil_thickness"))
         lowest, highest = LIMITS_NM
         if len(numbers) > 2 or not (
             numbers.size and lowest <= numbers[0] <= highest and 0 <= numbers[-1] <= numbers[0]

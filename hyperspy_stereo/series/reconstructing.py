@@ -14,6 +14,7 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
 from hyperspy_stereo.series.given_thickness import GivenThickness
@@ -74,7 +75,7 @@ def reconstruct_series(
     lines_without_depth: bool = False,
     keep_look_alikes: bool = False,
     artefacts: str | os.PathLike | None = None,
-    foil_thickness: float | Sequence[float] | None = None,
+    foil_thickness: Length | Sequence[Length] | None = None,
     min_probability: float | None = None,
     show_progressbar: bool | None = None,
     device: str | None = None,
@@ -174,7 +175,7 @@ def reconstruct_series(
     artefacts : path, optional
         A folder with the model ``facebook/dinov2-small``, by which the detector tells artefacts
         from dislocations in micrographs. By default, or for "dinov2", it is downloaded once.
-    foil_thickness : float or (float, float), optional
+    foil_thickness : length or (length, length), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets the surfaces of the foil by it, and the density
         uses it.

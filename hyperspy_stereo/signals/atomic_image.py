@@ -18,6 +18,7 @@ from hyperspy_stereo.columns.image_kind import finite_window, kind_of_image
 from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.noise.film_frames import FrameSurvey, measure_frames
 from hyperspy_stereo.records.warning_classes import (
@@ -66,7 +67,7 @@ class AtomicImage(SafeSaving, Signal2D):
         add: int | None = None,
         show_progressbar: bool | None = None,
         *,
-        spacing: float | None = None,
+        spacing: Length | None = None,
     ) -> ColumnMap:
         """Find the atomic columns.
 
@@ -86,7 +87,7 @@ class AtomicImage(SafeSaving, Signal2D):
             and unfinished frames are not used, with a warning.
         show_progressbar : bool, optional
             By default as in HyperSpy's preferences.
-        spacing : float, optional
+        spacing : length, optional
             Dark field: shortest distance between columns, in the unit of the axes. It helps with
             dumbbells and faint lattices; by default the spacing of the strongest planes.
 
@@ -170,7 +171,7 @@ class AtomicImage(SafeSaving, Signal2D):
         return log.recorded_in(result, "detect_columns")
 
     def regions(
-        self, number: int, window: float | None = None, ignore_rotation: bool = False
+        self, number: int, window: Length | None = None, ignore_rotation: bool = False
     ) -> Regions:
         """Divide the image into grains or phases, by local power spectra.
 
@@ -207,12 +208,13 @@ class AtomicImage(SafeSaving, Signal2D):
             )
         return pixel
 
-    def _checked_spacing(self, spacing: float | None, pixel: float) -> float | None:
+    def _checked_spacing(self, spacing: Length | None, pixel: float) -> float | None:
         """Return a distance between columns in Angstrom, from one in the unit of the axes."""
         if spacing is None:
             return None
         units = self.axes_manager.signal_axes[0].units
-        in_angstrom = _checks.real_number(spacing, "spacing", units) * angstrom(self)
+        spacing = as_length(spacing, "spacing", units)
+        in_angstrom = spacing * angstrom(self)
         if not 2 * pixel <= in_angstrom <= min(self.axes_manager.signal_shape) * pixel / 2:
             raise ValueError(
                 f"spacing is {spacing:g} {units}, which is {in_angstrom / pixel:.3g} px; it must "

@@ -9,6 +9,7 @@ from numbers import Real
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness, as_length
 from hyperspy_stereo.geometry.views import check_stereo_angle
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
@@ -160,17 +161,18 @@ def clock(activity: str, show: bool | None = None) -> AbstractContextManager:
 
 
 def line_limits(
-    min_confidence: float, min_length: float | None, foil_thickness: float | None
+    min_confidence: float, min_length: Length | None, foil_thickness: Length | None, units: object
 ) -> tuple[float, float | None]:
     """Check the arguments that every ``reconstruct()`` of lines has; return the first two."""
     confidence = real_number(min_confidence, "min_confidence", "probability")
     if not 0 <= confidence <= 1:
         raise ValueError(f"min_confidence must lie between 0 and 1, got {confidence:g}.")
-    unit = "units of the images"
-    if foil_thickness is not None and real_number(foil_thickness, "foil_thickness", unit) <= 0:
-        raise ValueError(f"foil_thickness must be above 0, got {foil_thickness!r}.")
+    if foil_thickness is not None:
+        if as_length(foil_thickness, "foil_thickness", units) <= 0:
+            raise ValueError(f"foil_thickness must be above 0, got {foil_thickness!r}.")
+        as_foil_thickness(foil_thickness, 0.0, units)
     if min_length is not None:
-        min_length = real_number(min_length, "min_length", unit)
+        min_length = as_length(min_length, "min_length", units)
         if min_length < 0:
             raise ValueError(f"min_length must not be negative, got {min_length:g}.")
     return confidence, min_length

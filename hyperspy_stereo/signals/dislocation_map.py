@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
+from hyperspy_stereo.files.pictures import read_grey_levels, without_channels
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.masks import read_line_mask
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
-from hyperspy_stereo.records.provenance import record_of, variable_name
+from hyperspy_stereo.records.provenance import as_code, record_of, variable_name
 from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
     WarningLog,
 )
 from hyperspy_stereo.signals import checks as _checks
@@ -24,10 +25,18 @@ from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_v
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
 from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
 from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
-from hyperspy_stereo.signals.steps.lines.calibration import choose_calibration
-from hyperspy_stereo.signals.steps.lines.decisions import stack_decisions, write_decisions
+from hyperspy_stereo.signals.steps.lines.calibration import (
+    check_dislocation_pixel,
+    choose_calibration,
+)
+from hyperspy_stereo.signals.steps.lines.decisions import (
+    read_decisions,
+    stack_decisions,
+    write_decisions,
+)
 from hyperspy_stereo.signals.steps.lines.view_lines import (
     check_probabilities,
+    lines_of_view,
     measure_foil_fraction,
 )
 from hyperspy_stereo.signals.steps.overview import describe_scan
@@ -48,8 +57,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
     from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
-
-MASK_OF_BYTES = 255  # the value of the lines in a mask that is saved as a picture
 
 
 class DislocationMap(ViewStack):
@@ -96,16 +103,16 @@ class DislocationMap(ViewStack):
         Parameters
         ----------
         masks : array_like of shape (V, H, W)
-            True, or above 0.5, on lines; one mask for each view of `pair`. A mask of 0 and 255, as
-            Fiji saves it, is taken too, and so is a mask (H, W) for one image.
+            One mask for each view of `pair`, or (H, W) for one image. It has two values, of which
+            the rarer one is the lines; or a number for each line; or probabilities from 0 to 1.
         pair : StereoPair or Micrograph
             The views: their images, incidences and calibration are taken over.
 
         Raises
         ------
         ValueError
-            If there is not one mask of the views' size for each view, or a mask has values
-            outside 0 to 1.
+            If there is not one mask of the views' size for each view, or a mask is none of
+            these.
 
         Examples
         --------
@@ -124,27 +131,23 @@ class DislocationMap(ViewStack):
                 "by StereoPair.from_images(left, right, stereo_angle=...)."
             )
         pair._check_images(1)
-        log = WarningLog()
-        array = np.asarray(masks.data if isinstance(masks, BaseSignal) else masks)
-        if array.dtype.kind in "uif" and np.isin(array, (0, MASK_OF_BYTES)).all():
-            array = array > 0
-        array = check_probabilities(array[None] if array.ndim == 2 == pair.data.ndim else array)
+        array = np.asarray(read_grey_levels(masks) if isinstance(masks, BaseSignal) else masks)
+        array = without_channels(array, "masks")
+        array = array[None] if array.ndim == 2 == pair.data.ndim else array
         expected = tuple(pair._views_array().shape)
         if array.shape != expected:
             raise ValueError(
                 f"masks has shape {array.shape}, but the views have {expected} (views, H, W): give "
                 "one mask of the images' size for each view."
             )
+        array = check_probabilities(np.array([read_line_mask(each) for each in array]))
         covered = (array > STRICT).mean(axis=(1, 2)).max()
         if covered > 0.5:
-            warnings.warn(
-                f"{100 * covered:.0f} % of a view is marked as line. Masks are True, or 1, on the "
-                "lines: where yours are dark lines on white, give ~masks or 1 - masks.",
-                ImageQualityWarning,
-                stacklevel=2,
+            raise ValueError(
+                f"{covered:.0%} of a mask is above {STRICT}, which no lines cover. If it has dark "
+                "lines on white, give 1 - masks."
             )
-        maps = as_map(pair, array.astype(np.float32), None, {"method": "masks"})
-        return log.recorded_in(maps, "from_masks")
+        return as_map(pair, array.astype(np.float32), None, {"method": "masks"})
 
     def mask(self, threshold: float | None = None) -> np.ndarray:
         """Pixels that show a line, (V, H, W) bool.
@@ -200,8 +203,8 @@ class DislocationMap(ViewStack):
         self,
         disparity_range: tuple[float, float] | None = None,
         min_confidence: float = 0.5,
-        min_length: float | None = None,
-        foil_thickness: float | None = None,
+        min_length: Length | None = None,
+        foil_thickness: Length | None = None,
         refine: str | None = "auto",
         show_progressbar: bool | None = None,
         *,
@@ -223,9 +226,9 @@ class DislocationMap(ViewStack):
         min_confidence : float, default 0.5
             Lowest probability that a point is matched correctly, to within 3 px of disparity. Less
             probable points are left out, and listed in the network's `rejected`.
-        min_length : float, optional
+        min_length : length, optional
             Shortest line to keep, in the unit of the images. By default 10 px.
-        foil_thickness : float, optional
+        foil_thickness : length, optional
             Thickness of the foil in the unit of the images, for the density. By default the
             depth that the lines span.
         refine : {"auto", "joint", None}, default "auto"
@@ -273,7 +276,8 @@ class DislocationMap(ViewStack):
 
         check_size(self.data.shape, "reconstruct")
         self._check_images(2)
-        confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
+        limits = min_confidence, min_length, foil_thickness
+        confidence, min_length = _checks.line_limits(*limits, self._image_axes()[1])
         disparity_range = checked_settings(disparity_range, refine, matcher)
         log = WarningLog()
         ancestry.warn_of_new_calibration(self)
@@ -320,7 +324,11 @@ class DislocationMap(ViewStack):
         if self._lazy:
             maps = in_memory(self, show_progressbar)
             warn_of_views(maps)
+        decisions = read_decisions(maps, 0)
+        check_dislocation_pixel(*maps._image_axes(), decisions.scale if decisions else 1.0)
         probability = check_probabilities(maps._views_array())
+        if maps.metadata.get_item("Stereo.Detection.method") == "masks":
+            probability = np.array([lines_of_view(maps, n).line for n in range(maps.n_views)])
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
         by_geometry = "tracer" if suits_tracing(views.seen) else "matcher"
@@ -346,28 +354,28 @@ class DislocationMap(ViewStack):
 
     def measure(
         self,
-        thickness: float | None = None,
-        thickness_error: float = 0.0,
+        thickness: Length | None = None,
+        thickness_error: Length = 0.0,
         view: int = 0,
         roi: Any = None,
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         units: str | None = None,
     ) -> ProjectedLines:
         """Return the lines of one image in its plane, with their length and density.
 
         Parameters
         ----------
-        thickness, thickness_error : float, optional
-            Thickness of the foil along the beam and its 1-sigma, in the unit of the images. The
-            density needs it.
+        thickness, thickness_error : length, optional
+            Thickness of the foil along the beam and its 1-sigma, such as "150 nm". A bare number is
+            in the unit of the images. The density needs it.
         view : int
             Number of the view, if there are several.
         roi : RectangularROI, CircleROI, PolygonROI or mask, optional
             The part of the image to measure, in its unit. Where a map is NaN, as outside a ROI that
             was applied to it, it is not measured either.
-        pixel_size, units : float and str, optional
-            The size of a pixel, in nm by default, in place of that of the axes. The thickness is
-            then in this unit too, whereas a `roi` stays in that of the axes.
+        pixel_size, units : length and str, optional
+            The size of a pixel, such as "2.5 nm", in place of that of the axes. The result is then
+            in this unit, or in `units`, whereas a `roi` stays in that of the axes.
 
         Returns
         -------
@@ -390,20 +398,27 @@ class DislocationMap(ViewStack):
 
     def _measurement(
         self,
-        thickness: float | None = None,
-        thickness_error: float = 0.0,
+        thickness: Length | None = None,
+        thickness_error: Length = 0.0,
         view: int = 0,
         roi: Any = None,
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         units: str | None = None,
     ) -> Measurement:
         from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 
         self._check_images(1)
         view, calibration = self._check_view(view), choose_calibration(self, pixel_size, units)
+        return Measurement(self._computed(), view, roi, thickness, thickness_error, calibration)
+
+    def _computed(self) -> Any:
+        """Return this map in memory, with the doubts that its detection would have had there."""
         maps = compute_map(self, None) if is_deferred(self) else self
-        maps = in_memory(maps) if maps._lazy else maps
-        return Measurement(maps, view, roi, thickness, thickness_error, calibration)
+        if not maps._lazy:
+            return maps
+        log, maps = WarningLog(), in_memory(maps)
+        warn_of_views(maps)
+        return log.added_to(maps, "detect_dislocations")
 
     def edit(
         self, path: str | Path | None = None, **settings: Any
@@ -442,10 +457,9 @@ class DislocationMap(ViewStack):
         """
         from hyperspy_stereo.widgets.inspector.opening import open_map_editor
 
-        maps = compute_map(self, None) if is_deferred(self) else self
-        maps = in_memory(maps) if maps._lazy else maps
-        given = ", ".join(f"{name}={value!r}" for name, value in settings.items())
-        return open_map_editor(maps, settings, f"{variable_name(self, 'maps')}.edit({given})", path)
+        given = ", ".join(f"{name}={as_code(value, name)}" for name, value in settings.items())
+        maker = f"{variable_name(self, 'maps')}.edit({given})"
+        return open_map_editor(self._computed(), settings, maker, path)
 
     def topology_score(
         self,

@@ -15,21 +15,20 @@ import hyperspy.api as hs
 import numpy as np
 
 from hyperspy_stereo.files import hdf5, hdf5_scan, nexus
-from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
+from hyperspy_stereo.files.axes import patterns_first, pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.companions import data_files, matching_files
 from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.own_readers import read_recording
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import (
+    as_grey_signal,
     picture,
     stack_of_files,
-    through_palette,
-    without_colour,
     without_previews,
 )
 from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
-from hyperspy_stereo.geometry.pixel_size import length_name
+from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.records.provenance import name_sources, source_files
 from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.scan.segments.titles import find_segments, name_detector
@@ -43,6 +42,7 @@ SCAN_TYPE = "Diffraction4D-Stereo"
 # Formats whose readers cannot leave the data on disk.
 MIN_SEGMENTS = 4  # images of one shape, from which a file may be that of a segmented detector
 PICTURES = {".png", ".jpg", ".jpeg", ".bmp", ".gif"}
+MAX_COMPARED_FILES = 100  # more files whose first has no pixel size are patterns or frames
 MRC_ENDINGS = {"st", "mrcs", "preali"}  # of tomography programs, unknown to HyperSpy
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
 MIB_ARGUMENTS = {"first_frame", "last_frame", "chunks"}
@@ -99,6 +99,8 @@ def load(
     object
         For a file of this package, what was saved: views, a map, a network, a cloud, a g(r) or the
         weights of a score.
+    list
+        For several results, and for images that differ in their pixel size: what each file gives.
 
     Raises
     ------
@@ -121,6 +123,8 @@ def load(
     """
     log = WarningLog()
     paths = _paths(filename)
+    if len(paths) > 1 and navigation_shape is None and _are_separate(paths, reader_arguments):
+        return [load(path, None, lazy, **reader_arguments) for path in paths]
     try:
         loaded = _load(paths, navigation_shape, lazy, reader_arguments)
     except SeveralDataSetsError as several:
@@ -135,6 +139,24 @@ def load_as_stored(path: Path, navigation_shape: Sequence[int] | None) -> Any:
     log = WarningLog()
     paths = _paths(path)
     return _with_record(_load(paths, navigation_shape, True, {}), paths, log)
+
+
+def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:
+    """Return whether files contain results, or images that differ in their pixel size."""
+    first = paths[0]
+    if first.suffix.lower() in result_files.SUFFIXES:
+        return not _holds_plain_arrays(first)
+    if first.suffix.lower() in {".mib", *PICTURES}:  # which state no pixel size
+        return False
+
+    def read_pixel(path: Path) -> list[float]:
+        axes = _load([path], None, True, reader_arguments).axes_manager.signal_axes
+        return [size * METRES.get(unit, 0.0) for size, unit in map(pixel_along, axes)]
+
+    pixel = read_pixel(first)
+    if not any(pixel) and len(paths) > MAX_COMPARED_FILES:
+        return False
+    return not all(np.allclose(read_pixel(path), pixel, 1e-3, 0) for path in paths[1:])
 
 
 def _with_record(loaded: Any, paths: list[Path], log: WarningLog) -> Any:
@@ -362,6 +384,7 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         if values is not None:
             general = {"original_filename": path.name}
             signal = hs.signals.Signal2D(values, metadata={"General": general})
+            signal.set_signal_type(given.get("signal_type") or "")
         else:
             try:
                 signal = hs.load(path, lazy=lazy, **renamed)
@@ -403,8 +426,7 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
             f"{path.name} contains spectra ({signal}); patterns or images with two signal axes are "
             "needed."
         )
-    grey = without_colour(through_palette(path, signal.data))
-    return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
+    return as_grey_signal(signal)
 
 
 def _advise_on_segments(signals: list[hs.signals.BaseSignal]) -> str:

@@ -8,12 +8,18 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 
-from hyperspy_stereo.files.axes import restore_pixel_sizes
-from hyperspy_stereo.files.pictures import has_channels, without_channels, without_colour
+from hyperspy_stereo.files.axes import refuse_oblong_pixels, restore_pixel_sizes
+from hyperspy_stereo.files.pictures import (
+    has_channels,
+    read_grey_levels,
+    without_channels,
+)
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
 from hyperspy_stereo.signals.steps.lines.calibration import check_pixel_size
 from hyperspy_stereo.signals.steps.regions import texture_regions
+from hyperspy_stereo.signals.steps.squaring import with_square_pixels
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 from hyperspy_stereo.signals.view_stack import RECORDED
 
@@ -29,7 +35,7 @@ class Micrograph(SafeSaving, Signal2D):
 
     Its methods are those of :class:`~hyperspy_stereo.StereoPair`. One view gives no depth, so call
     ``measure()`` on their maps where a pair's would be reconstructed, or ``link()`` for a time
-    series. ``Micrograph(array, pixel_size=1.5)`` gives an array its scale, in nm or in ``units``.
+    series. ``Micrograph(array, pixel_size="1.5 nm")`` gives an array its scale.
 
     Examples
     --------
@@ -57,12 +63,13 @@ class Micrograph(SafeSaving, Signal2D):
         super().__init__(*args, **kwds)
         restore_pixel_sizes(self)
         if pixel_size is not None:
+            refuse_oblong_pixels(self)
             size, name = check_pixel_size(pixel_size, units)
             self.axes_manager.signal_axes.set(scale=size, units=name)
 
     def detect_particles(
         self,
-        diameter: float | None = None,
+        diameter: Length | None = None,
         method: str = "outlines",
         show_progressbar: bool | None = None,
         **settings: object,
@@ -71,7 +78,7 @@ class Micrograph(SafeSaving, Signal2D):
 
         Parameters
         ----------
-        diameter : float, optional
+        diameter : length, optional
             Approximate diameter in the unit of the axes; not needed as a rule.
         method : {"outlines", "matched", "sam", "hough", "contours"}
             "outlines" takes any shape and size. "matched" is for round particles of one size that
@@ -85,7 +92,8 @@ class Micrograph(SafeSaving, Signal2D):
             ``.measure()`` gives sizes, classes and spectra, and ``.link()`` the tracks of a time
             series.
         """
-        return self._as_views().detect_particles(diameter, method, show_progressbar, **settings)
+        views = with_square_pixels(self)._as_views()
+        return views.detect_particles(diameter, method, show_progressbar, **settings)
 
     def detect_dislocations(
         self,
@@ -107,7 +115,10 @@ class Micrograph(SafeSaving, Signal2D):
         DislocationMap, or MapSeries for several frames
             ``.measure(thickness=...)`` gives the projected length and the density.
         """
-        return self._as_views().detect_dislocations(method, weights, show_progressbar, **settings)
+        if settings.get("pixel_size") is not None:
+            refuse_oblong_pixels(self)
+        views = with_square_pixels(self)._as_views()
+        return views.detect_dislocations(method, weights, show_progressbar, **settings)
 
     def denoise(
         self, mask: np.ndarray | None = None, steps: int = 600, show_progressbar: bool | None = None
@@ -130,7 +141,7 @@ class Micrograph(SafeSaving, Signal2D):
         return result
 
     def regions(
-        self, number: int, window: float | None = None, ignore_rotation: bool = False
+        self, number: int, window: Length | None = None, ignore_rotation: bool = False
     ) -> Regions:
         """Divide the image into regions of equal lattice or texture, by local power spectra.
 
@@ -138,7 +149,7 @@ class Micrograph(SafeSaving, Signal2D):
         ----------
         number : int
             Number of regions, from 2 to 20.
-        window : float, optional
+        window : length, optional
             Side of the window in which a spectrum is taken, in the unit of the axes; by default
             five periods of the strongest lattice or texture. A larger one tells finer differences
             apart, and places interfaces less exactly.
@@ -185,7 +196,7 @@ class Micrograph(SafeSaving, Signal2D):
         for axis in axes:
             axis.pop("index_in_array", None)
         shape = tuple(axis["size"] if "size" in axis else len(axis["axis"]) for axis in axes)
-        data = without_colour(self.data).reshape(shape)
+        data = read_grey_levels(self).reshape(shape)
         views = (LazyStereoPair if hasattr(data, "dask") else StereoPair)(data, axes=axes)
         views.metadata.add_dictionary(self.metadata.as_dictionary())
         views.metadata.set_item("Signal.signal_type", StereoPair._signal_type)

@@ -177,6 +177,7 @@ class ParticleMap(ViewStack):
         -------
         ParticleCloud
             With z = 0; for tables and histograms of sizes, classes, spectra and neighbours.
+            Outlined particles that the frame cuts are left out; ``info`` has their number.
 
         Examples
         --------

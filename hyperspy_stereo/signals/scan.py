@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.provenance import record_of, sources_of
 from hyperspy_stereo.records.warning_classes import (
@@ -114,7 +115,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         self,
         beam_energy: float | None = None,
         convergence_angle: float | None = None,
-        step: float | None = None,
+        step: Length | None = None,
         defocus_sign: int | None = None,
     ) -> Diffraction4DStereo:
         """Give the scan what its patterns cannot tell; all else is calibrated when it is needed.
@@ -127,7 +128,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             In keV.
         convergence_angle : float, optional
             Semi-angle of the probe in mrad.
-        step : float, optional
+        step : length, optional
             Distance between two positions of the scan, in nm.
         defocus_sign : {-1, 1}, optional
             Whether the specimen lies mostly beyond (+1) or before (-1) the focus of the probe.
@@ -629,8 +630,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         convergence_angle: float | None = None,
         defocus_sign: int | None = None,
         min_confidence: float = 0.5,
-        min_length: float | None = None,
-        foil_thickness: float | None = None,
+        min_length: Length | None = None,
+        foil_thickness: Length | None = None,
         show_progressbar: bool | None = None,
         *,
         device: str | None = None,
@@ -652,9 +653,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             it out for a scan that is focused on the foil.
         min_confidence : float
             Least mean probability of a core along a line.
-        min_length : float, optional
+        min_length : length, optional
             Shortest line as seen in the image, in the unit of the scan; by default 6 px.
-        foil_thickness : float, optional
+        foil_thickness : length, optional
             Measured thickness along the beam, in the unit of the scan: for the density of the
             lines, and for the slab of :meth:`refine`.
         show_progressbar : bool, optional
@@ -701,7 +702,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             )
             return series
         scan_state.check_scan(self)
-        confidence, min_length = checks.line_limits(min_confidence, min_length, foil_thickness)
+        units = self.axes_manager.navigation_axes[0].units
+        limits = min_confidence, min_length, foil_thickness
+        confidence, min_length = checks.line_limits(*limits, units)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         log, known = WarningLog(), self.metadata.get_item
         is_new = not self.metadata.has_item(scan_state.DISC)

@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.geometry.affine import compose_affine
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.records.warning_classes import WarningLog
@@ -73,7 +74,7 @@ class StereoPair(ViewStack):
         right: BaseSignal | np.ndarray,
         stereo_angle: float,
         geometry: str = "tilt",
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         units: str | None = None,
     ) -> StereoPair:
         """Make a pair from two images; it is lazy if either of them is.
@@ -89,7 +90,7 @@ class StereoPair(ViewStack):
             "tilt": the specimen was tilted about the vertical of the images between two
             exposures (call :meth:`align` where they are not registered). "tiltless": apertures,
             segments or virtual detectors saw one exposure.
-        pixel_size : float, optional
+        pixel_size : length, optional
             In `units`. By default that of the images' axes, else 1 px. A scale of 0, -1 or another
             impossible size counts as unknown.
         units : str, optional
@@ -123,7 +124,7 @@ class StereoPair(ViewStack):
         images: Sequence[BaseSignal | np.ndarray] | BaseSignal | np.ndarray,
         stereo_angle: float | Sequence[float] | None = None,
         azimuths: Sequence[float] = (),
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         units: str | None = None,
         *,
         convergence_angle: float | None = None,
@@ -543,7 +544,7 @@ class StereoPair(ViewStack):
 
     def detect_particles(
         self,
-        diameter: float | None = None,
+        diameter: Length | None = None,
         method: str = "matched",
         show_progressbar: bool | None = None,
         **settings: object,
@@ -552,7 +553,7 @@ class StereoPair(ViewStack):
 
         Parameters
         ----------
-        diameter : float, optional
+        diameter : length, optional
             Approximate, in the unit of the images. By default found from the first view.
         method : {"matched", "refocused", "outlines", "sam", "hough", "contours"}
             "matched": round particles, by a matched filter and a joint fit that separates
@@ -614,7 +615,7 @@ class StereoPair(ViewStack):
     def tomogram(
         self,
         method: str = "wbp",
-        thickness: float | None = None,
+        thickness: Length | None = None,
         polarity: str = "auto",
         iterations: int = 30,
         show_progressbar: bool | None = None,
@@ -627,7 +628,7 @@ class StereoPair(ViewStack):
         method : {"wbp", "sirt"}
             Weighted back-projection, or SIRT without negative density: slower, and far cleaner
             with few tilts.
-        thickness : float, optional
+        thickness : length, optional
             Depth of the volume around z = 0, in the unit of the images; half their width by
             default.
         polarity : {"auto", "dark", "bright"}

@@ -11,6 +11,7 @@ from hyperspy.signals import BaseSignal
 from tqdm import tqdm
 
 from hyperspy_stereo.files.pictures import has_channels
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.noise.film_frames import survey_frames
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning, RecordedWarning, warn_user
 from hyperspy_stereo.runtime.cluster import active_client, as_finished
@@ -186,7 +187,9 @@ class MapSeries:
             self._views, lambda views: step(_detected(detect, views)), show_progressbar
         )
 
-    def link(self, reach: float | None = None, gap: int = 1, *, drift: bool = True) -> pd.DataFrame:
+    def link(
+        self, reach: Length | None = None, gap: int = 1, *, drift: bool = True
+    ) -> pd.DataFrame:
         """Follow what the frames show, with one view in the plane: see `TimeSeries.link`."""
         results = self.measure() if self._views.n_views == 1 else self.reconstruct()
         return results.link(reach, gap, drift=drift)

@@ -6,6 +6,8 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import as_lengths
+
 
 def require(fits: object, name: str, wanted: str, given: object) -> None:
     """Raise an error unless an argument is what it must be."""
@@ -30,7 +32,7 @@ def bounded(value: Any, name: str, unit: str, low: float = -np.inf, high: float 
     """Return a finite number within limits."""
     limits = f"from {low:g} to {high:g}" if high < np.inf else f"finite and at least {low:g}"
     limits = "finite" if low == -np.inf else limits
-    found = number(value, name)
+    found = number(as_lengths(value, name, unit) if unit == "nm" else value, name)
     require(np.isfinite(found) and low <= found <= high, name, f"{limits}, in {unit}", value)
     return found
 

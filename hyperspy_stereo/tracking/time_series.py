@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, warn_user
 
 if TYPE_CHECKING:
@@ -58,22 +59,25 @@ class TimeSeries(Sequence[Any]):
         kind = type(self.results[0]).__name__ if self.results else "result"
         return f"<TimeSeries of {len(self)} frames, a {kind} each>"
 
-    def link(self, reach: float | None = None, gap: int = 1, *, drift: bool = True) -> pd.DataFrame:
+    def link(
+        self, reach: Length | None = None, gap: int = 1, *, drift: bool = True
+    ) -> pd.DataFrame:
         """Follow particles or lines from frame to frame.
 
         The common movement of particles (drift of the specimen, change of focus) is removed first.
         So is that of lines, if most of them rest in the specimen, and these are three or more that
-        are not parallel. The columns `drift_x`, `drift_y` and `drift_z` say what was removed.
+        are not parallel; else the texture gives the drift. Lines that move together over no texture
+        get no speed. The columns `drift_x`, `drift_y` and `drift_z` say what was removed.
 
         Parameters
         ----------
-        reach : float, optional
+        reach : length, optional
             Farthest that one moves between two frames, in the unit of the images. By default the
             median distance between neighbouring particles, or 20 px for lines.
         gap : int
             Frames in which one may be missing.
         drift : bool
-            With False, the common movement of lines is not removed, as for a gliding pile-up.
+            With False, the common movement of lines is not removed, as in aligned frames.
 
         Returns
         -------
@@ -95,6 +99,7 @@ class TimeSeries(Sequence[Any]):
 
         if not self.results:
             raise ValueError("there are no frames to link.")
+        reach = as_lengths(reach, "reach", self.results[0].units)
         if reach is not None and not reach > 0:
             raise ValueError(f"reach is a distance above 0; {reach!r} was given.")
         particles = hasattr(self.results[0], "radius")
@@ -148,14 +153,16 @@ class TimeSeries(Sequence[Any]):
 
         pixel = self.results[0].pixel_size
         lines = [[line / pixel for line in network.lines] for network in self.results]
-        drift, is_sure = (
-            measure_line_drift(lines) if has_drift else (np.zeros((len(lines), 3)), True)
-        )
-        if not is_sure:
+        drift, is_known = np.zeros((len(lines), 3)), np.ones(len(lines), bool)
+        if has_drift:
+            drift, is_known = measure_line_drift(
+                lines, [each.source_images for each in self.results]
+            )
+        if not is_known.all():
             warn_user(
-                "The lines move together and are nearly parallel, so that drift cannot be told "
-                "from glide. `drift_x` and `drift_y` say what was removed; link(drift=False) "
-                "removes nothing. To be sure, align the frames on other features first.",
+                "The lines move together and are nearly parallel, and no texture tells drift from "
+                f"glide. So {np.count_nonzero(~is_known)} frames have no speed. If the specimen "
+                "rests, or the frames are aligned, give link(drift=False).",
                 AlignmentWarning,
             )
         lines = [
@@ -167,7 +174,7 @@ class TimeSeries(Sequence[Any]):
         for frame, network in enumerate(self.results):
             area, length = np.full((2, network.n_lines), np.nan)
             for row, (number, line) in enumerate(zip(numbers[frame], lines[frame], strict=True)):
-                if number in last_seen:
+                if number in last_seen and is_known[frame]:
                     area[row], length[row] = swept_ribbon(last_seen[number], line)
                 last_seen[number] = line
             yield {
@@ -177,7 +184,7 @@ class TimeSeries(Sequence[Any]):
                 "line": numbers[frame],
                 "length": network.line_lengths,
                 "swept": area * pixel**2,
-                "swept_in_image": projected[frame] * pixel**2,
+                "swept_in_image": projected[frame] * (pixel**2 if is_known[frame] else np.nan),
                 "moved": area / np.where(length > 0, length, np.nan) * pixel,
                 **dict(zip(DRIFTS, pixel * drift[frame], strict=True)),
             }

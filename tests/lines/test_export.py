@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as hnp
 
 from hyperspy_stereo import geometry as g
+from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import DislocationNetwork, ViewPoints
 from hyperspy_stereo.lines.network_files import network_state
 
@@ -47,7 +48,9 @@ def networks(draw):
     )
     deepest = float(np.abs(network.points[:, 2]).max(initial=0.1))
     if deepest < 1e300 and draw(st.booleans()):
-        network.set_foil_thickness(draw(st.floats(1, 500)) * deepest, 2.0)
+        thickness = draw(st.floats(1, 500)) * deepest
+        typed = f"{thickness!r} {network.units}" if network.units in METRES else thickness
+        network.set_foil_thickness(typed, thickness / 7)
     return network
 
 

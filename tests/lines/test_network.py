@@ -340,7 +340,7 @@ STEEP = DislocationNetwork([[0, 0, 2.0 * i] for i in range(30)], [0] * 30)
         (lambda: NETWORK.disparity_map(0, 1e9), ValueError, "0 to 100 px"),
         (lambda: NETWORK.disparity_map(0, -1), ValueError, "0 to 100 px"),
         (lambda: NETWORK.disparity_map(0, None), TypeError, "None was given"),
-        (lambda: NETWORK.set_foil_thickness("a"), TypeError, "thickness is one number"),
+        (lambda: NETWORK.set_foil_thickness("a"), TypeError, "thickness must be a number"),
         (lambda: NETWORK.set_foil_thickness(None), TypeError, "None was given"),
         (lambda: NETWORK.set_foil_thickness(np.nan), ValueError, "finite"),
         (lambda: NETWORK.set_foil_thickness(0), ValueError, "positive"),

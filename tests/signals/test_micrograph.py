@@ -42,6 +42,13 @@ def test_large_and_small_particles_are_measured_without_hints(sign):
     assert (table.z == 0).all() and table.attrs["units"] == "nm"
 
 
+def test_particles_that_the_frame_cuts_have_no_size():
+    centres = np.vstack([CENTRES, [(3, 200), (130, 250)]])
+    cloud = Micrograph(noisy(discs(centres, 16))).detect_particles().measure()
+    assert (len(cloud), cloud.info["cut_by_frame"]) == (6, 2)
+    np.testing.assert_allclose(cloud.radius, 16, rtol=0.08)
+
+
 def test_a_close_packed_layer_gives_particles_and_not_their_gaps():
     row, column = np.mgrid[:10, :9].reshape(2, -1)
     centres = 30 * np.c_[column + row % 2 / 2, row * 0.866]

@@ -209,7 +209,7 @@ TABLE = {
         ValueError,
         "Check the pixel size",
     ),
-    "diameter is text": (lambda v, m: v.detect_particles("5 nm"), TypeError, "must be a number"),
+    "diameter is text": (lambda v, m: v.detect_particles("five"), TypeError, "must be a number"),
     "false alarms of zero": (
         lambda v, m: v.detect_particles(5, false_alarms=0),
         ValueError,

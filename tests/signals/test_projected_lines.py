@@ -69,14 +69,14 @@ def test_the_report_and_the_methods_say_who_has_checked(corrected, tmp_path):
 
 
 def test_the_error_of_a_mean_includes_the_scatter(corrected):
-    exact = replace(corrected, thickness_error=0.0)
-    alike = ProjectedLines.pool([exact] * 4).loc["mean"]
+    exact = replace(corrected, thickness_error=0.0, length_error=0.0, picture=None)
+    alike = ProjectedLines.pool([replace(exact) for _ in range(4)]).loc["mean"]
     assert alike.density_error == pytest.approx(exact.density_error / 2)
-    table = ProjectedLines.pool([exact, replace(exact, lines=[])])
+    table = ProjectedLines.pool([exact, replace(exact, lines=[], hidden_length=0.0)])
     assert table.density["mean"] == pytest.approx(exact.density / 2)
     assert table.density_error["mean"] == pytest.approx(table.density[:2].sem())
-    common = ProjectedLines.pool([corrected] * 400).loc["mean"]
-    assert common.density_error / common.density == pytest.approx(0.1, rel=0.05)
+    common = ProjectedLines.pool([replace(exact, thickness_error=10) for _ in range(400)])
+    assert common.density_error["mean"] / common.density["mean"] == pytest.approx(0.1, rel=0.05)
     with pytest.raises(ValueError, match="Result 1 has no density"):
         ProjectedLines.pool([exact, draw_map().measure()])
 
@@ -105,7 +105,7 @@ def test_a_mask_from_fiji_is_measured_like_our_own(width):
     mask = 255 * (ndimage.distance_transform_edt(~centres) <= width / 2).astype(np.uint8)
     measured = DislocationMap.from_masks(hs.signals.Signal2D(mask), draw_image()).measure(100)
     expected = DislocationMap.from_masks(MASK, draw_image()).measure(100)
-    assert measured.density == pytest.approx(expected.density, rel=0.05)
+    assert measured.total_length == pytest.approx(expected.total_length, rel=0.05)
 
 
 @pytest.mark.slow

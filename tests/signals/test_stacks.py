@@ -50,9 +50,9 @@ def test_one_angle_for_scans_that_differ_warns():
     assert second.metadata.Acquisition_instrument.TEM.convergence_angle == 45
 
 
-def test_one_step_for_two_warns():
+def test_one_step_for_two_is_refused():
     (scan,) = scans_of(60)
-    with pytest.warns(CalibrationWarning, match="2 times as long along y"):
+    with pytest.raises(ValueError, match="2 times as long along y"):
         scan.inav[:, ::2].set_microscope_parameters(step=3)
 
 

@@ -6,6 +6,7 @@ from scipy.optimize import linear_sum_assignment
 
 from hyperspy_stereo import AlignmentWarning, DislocationNetwork, ImageQualityWarning, StereoPair
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.tracking.assignment import choose_links
 from hyperspy_stereo.tracking.time_series import TimeSeries
 
@@ -30,12 +31,24 @@ def test_resting_lines_rest_and_a_gliding_one_keeps_its_speed():
     np.testing.assert_allclose(last.speed, [5, 0, 0, 0, 0, 0, 0], atol=0.3)
 
 
-def test_a_pile_up_that_glides_as_a_whole_is_no_drift():
+def test_a_pile_up_without_a_texture_has_a_speed_only_in_a_resting_specimen():
     ends = np.array([[(0.0, y, 0), (200, y, 0)] for y in (0, 50, 110, 180)])
     film = film_of(ends, np.tile([0.0, 4, 0], (4, 1)))
-    with pytest.warns(AlignmentWarning, match="drift cannot be told"):
-        assert film.link().speed.median() == pytest.approx(4, abs=0.1)
-    assert (film.link(drift=False).drift_y == 0).all()
+    with pytest.warns(AlignmentWarning, match="no speed"):
+        assert film.link().speed.isna().all()
+    assert film.link(drift=False).speed.median() == pytest.approx(4, abs=0.1)
+
+
+@pytest.mark.parametrize("drift", [0, 3])
+def test_the_texture_tells_the_glide_of_a_pile_up_from_drift(drift):
+    ends = np.array([[(0.0, y, 0), (200, y, 0)] for y in (0, 50, 110, 180)])
+    film = film_of(ends, np.tile([0.0, 4 + drift, 0], (4, 1)))
+    texture = np.random.default_rng(0).normal(10, 1, (2, 200, 200))
+    for frame, network in enumerate(film.results):
+        images = np.roll(texture, frame * drift, axis=1)
+        network.source_images = SourceImages.of_views(images, 0 * images, None, np.eye(2))
+    last = film.link().query("frame == 2")
+    np.testing.assert_allclose(last[["speed", "drift_y"]], [(4, 2 * drift)] * 4, atol=0.2)
 
 
 def test_sparse_links_cost_as_little_as_dense_ones():

@@ -22,6 +22,7 @@ UNSURE = "white"  # dots on a counted or a removed line
 EXCLUDED_OPACITY = 0.35
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
 LINE_WIDTH_PT = 1.1
+MIN_SAME_CORRELATION = 0.97  # of two parts of one image, each with its own stretch of contrast
 
 
 class Picture(NamedTuple):
@@ -37,12 +38,16 @@ class Picture(NamedTuple):
         Pixels of the given image along the side of one of these.
     pixel_size : float
         Size of a pixel of the given image, in the unit of the lines.
+    origin, signs : (float, float)
+        x and y of the first pixel, and whether they rise (1) or fall (-1) from it.
     """
 
     grey: np.ndarray
     is_valid: np.ndarray
     binning: int
     pixel_size: float
+    origin: tuple[float, float] = (0.0, 0.0)
+    signs: tuple[float, float] = (1.0, 1.0)
 
     @classmethod
     def of_image(cls, image: np.ndarray, is_valid: np.ndarray, pixel_size: float) -> Picture:
@@ -50,6 +55,33 @@ class Picture(NamedTuple):
         binning = -(-max(image.shape) // MAX_PICTURE_PX)
         grey = to_grey_levels(binned(fill_missing(image), binning))
         return cls(grey, is_valid[::binning, ::binning], binning, pixel_size)
+
+    def to_positions(self, lines: Sequence[np.ndarray]) -> list[np.ndarray]:
+        """Return lines (n, 2) in px of the given image as positions on its axes."""
+        step = self.pixel_size * np.array(self.signs)
+        return [line * step + self.origin for line in lines]
+
+    def to_pixels(self, lines: Sequence[np.ndarray]) -> list[np.ndarray]:
+        """Undo `to_positions`."""
+        step = self.pixel_size * np.array(self.signs)
+        return [(line - self.origin) / step for line in lines]
+
+    def measure_shared_fraction(self, other: Picture) -> float:
+        """Return the fraction of the smaller valid area that both have from the same image."""
+        step = self.binning * self.pixel_size
+        if not np.isclose(step, other.binning * other.pixel_size) or self.signs != other.signs:
+            return 0.0
+        shift = np.rint(np.subtract(other.origin, self.origin) * self.signs / step)
+        shift = shift[::-1].astype(int)
+        first = np.maximum(shift, 0)
+        last = np.maximum(np.minimum(self.grey.shape, shift + other.grey.shape), first)
+        own, theirs = (tuple(map(slice, first - each, last - each)) for each in (0, shift))
+        is_shared = self.is_valid[own] & other.is_valid[theirs]
+        greys = self.grey[own][is_shared], other.grey[theirs][is_shared]
+        if not is_shared.any() or min(map(np.ptp, greys)) == 0:
+            return 0.0
+        is_same = np.corrcoef(greys)[0, 1] > MIN_SAME_CORRELATION
+        return float(is_same * is_shared.sum() / min(self.is_valid.sum(), other.is_valid.sum()))
 
 
 def to_grey_levels(image: np.ndarray) -> np.ndarray:
@@ -79,15 +111,18 @@ def draw_counted_lines(
     units: str,
 ) -> None:
     """Draw lines in their unit on a picture, with a scale bar, and a legend below the axes."""
-    pixel = 1.0 if picture is None else picture.pixel_size
+    pixel = 1.0
+    if picture is not None:
+        pixel = picture.pixel_size
+        counted, removed, unsure = map(picture.to_pixels, (counted, removed, unsure))
     handles: list[Artist] = []
     for lines, colour, label in ((counted, COUNTED, "counted"), (removed, REMOVED, "removed")):
         if lines:
-            x, y = join_with_gaps(lines) / pixel
+            x, y = join_with_gaps(lines)
             ax.plot(x, y, color=colour, lw=LINE_WIDTH_PT, solid_capstyle="round", gid=label)
             handles.append(Line2D([], [], color=colour, lw=2, label=label))
     if unsure:
-        x, y = join_with_gaps(unsure) / pixel
+        x, y = join_with_gaps(unsure)
         ax.plot(x, y, ":", color=UNSURE, lw=LINE_WIDTH_PT, gid="unsure")
         handles.append(Line2D([], [], ls=":", color=UNSURE, gapcolor=COUNTED, lw=2, label="unsure"))
     if picture is None:

@@ -7,6 +7,8 @@ from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import numpy as np
+
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
@@ -47,15 +49,23 @@ def describe_methods(result: ProjectedLines) -> str:
         f"Their projected length is L = {result._with_unit(result.total_length)}, in an area of "
         f"A = {result._with_unit(result.area, power=2)} that could show lines."
     )
-    if result._has_thickness:
+    if result.hidden_length:
+        hidden = result._with_unit(result.hidden_length)
+        sentences.append(f"Crowding is expected to hide {hidden}, which are added to L.")
+    if result._has_thickness and result.lines and np.isfinite(result.density):
+        causes = ["counting the lines"]
+        causes += ["false and missed lines"] * bool(result.length_error)
+        causes += ["the thickness"] * bool(result.thickness_error)
         error = f" ± {result.thickness_error:g}" if result.thickness_error else ""
         sentences.append(
             f"With a foil thickness of t = {result.thickness:g}{error} {result.units}, and all "
             "line directions assumed equally frequent, the density is 4L/(πAt) = "
             f"{result._describe_density()} (Bailey and Hirsch, Phil. Mag. 5, 1960, 485). The error "
-            f"is that of counting the lines{' and of the thickness' if error else ''}; lines that "
-            "are invisible in this image are not included."
+            f"is that of {' and of '.join(causes)}; lines that are invisible in this image are "
+            "not included."
         )
+    elif result._has_thickness:
+        sentences.append(f"The density is {result._describe_density()}.")
     return " ".join(sentences)
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
+from hyperspy_stereo.geometry.pixel_size import MAX_PIXEL_NM
 from hyperspy_stereo.lines.detection.scale import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
@@ -25,9 +26,7 @@ MAX_SIDE_PX = 8192
 MAX_SERIES_PX = 2**31  # of all images together, as they are binned on reading
 BYTES_PER_PIXEL = 5  # an intensity and a mask
 MAX_HARMLESS_BINNED_NM = 3.0  # lines are still resolved in pixels that are binned to this size
-# Beyond these, µm and nm have been confused.
-MIN_FIELD_NM = 10.0
-MAX_PIXEL_NM = 200.0
+MIN_FIELD_NM = 10.0  # below it, µm and nm have been confused
 # Beyond these, Å and nm may have been confused.
 MIN_PLAUSIBLE_FIELD_NM = 60.0
 MAX_PLAUSIBLE_PIXEL_NM = 12.0

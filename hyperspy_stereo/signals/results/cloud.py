@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
+from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness, as_length
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
     as_number,
@@ -174,7 +175,7 @@ class ParticleCloud(Calibrated, WithProvenance):
 
     def rescale(
         self,
-        pixel_size: float | None = None,
+        pixel_size: Length | None = None,
         stereo_angle: float | None = None,
         units: str | None = None,
     ) -> ParticleCloud:
@@ -238,8 +239,10 @@ class ParticleCloud(Calibrated, WithProvenance):
             return self._thickness
         return statistics.slab_thickness(self.points[:, 2], self.sigma[:, 2])
 
-    def set_thickness(self, thickness: float, error: float = 0.0) -> ParticleCloud:
-        """Set the thickness of the slab that holds the centres, in :attr:`units`; returns self.
+    def set_thickness(self, thickness: Length, error: Length = 0.0) -> ParticleCloud:
+        """Set the thickness of the slab that holds the centres, and return this cloud.
+
+        Give it as "50 nm" or as a quantity; a bare number is in :attr:`units`.
 
         Raises
         ------
@@ -247,6 +250,7 @@ class ParticleCloud(Calibrated, WithProvenance):
             If the thickness is not positive, the error negative, or either is not a finite number.
         """
         depth = statistics.slab_thickness(self.points[:, 2], self.sigma[:, 2])[0]
+        thickness, error = as_foil_thickness(thickness, error, self.units)
         self._thickness = check_thickness(thickness, error, self.units, depth)
         return self
 
@@ -332,31 +336,31 @@ class ParticleCloud(Calibrated, WithProvenance):
             return self.diameter
         return float(np.median(self.nearest_neighbour_distances)) if len(self) > 1 else 1.0
 
-    def _contacts(self, contact: float | None):
+    def _contacts(self, contact: Length | None):
         # By default 1.3 diameters between the centres count as touching.
-        reach = 2.6 * self.radius if contact is None else contact
-        if contact is not None and not as_number(contact, "contact", self.units) > 0:
+        reach = 2.6 * self.radius if contact is None else as_length(contact, "contact", self.units)
+        if contact is not None and not reach > 0:
             raise ValueError(f"contact is a distance above 0 {self.units}; {contact!r} was given.")
         if contact is None and len(self.points) and not self.radius.any():
             raise ValueError("The particles have no radius: give the distance of contact.")
         return statistics.contacts(self.points, reach)
 
-    def coordination_number(self, contact: float | None = None) -> np.ndarray:
+    def coordination_number(self, contact: Length | None = None) -> np.ndarray:
         """(N,) number of neighbours of each particle.
 
         Parameters
         ----------
-        contact : float, optional
+        contact : length, optional
             Distance of centres up to which two particles are neighbours, in :attr:`units`. By
             default 1.3 times the mean of their diameters. The first minimum of g(r) is usual.
         """
         return np.diff(self._contacts(contact).indptr)
 
-    def clusters(self, contact: float | None = None) -> np.ndarray:
+    def clusters(self, contact: Length | None = None) -> np.ndarray:
         """(N,) number of the cluster of each particle, the largest 0; see coordination_number."""
         return statistics.cluster_labels(self._contacts(contact))
 
-    def chain_lengths(self, contact: float | None = None) -> np.ndarray:
+    def chain_lengths(self, contact: Length | None = None) -> np.ndarray:
         """Particles along each cluster, the largest cluster first.
 
         See :func:`hyperspy_stereo.particles.statistics.chain_lengths`.
@@ -364,7 +368,7 @@ class ParticleCloud(Calibrated, WithProvenance):
         graph = self._contacts(contact)
         return statistics.chain_lengths(graph, statistics.cluster_labels(graph))
 
-    def fractal_dimension(self, contact: float | None = None) -> tuple[float, float]:
+    def fractal_dimension(self, contact: Length | None = None) -> tuple[float, float]:
         """Mass-radius dimension of the clusters and its 1-sigma; NaN for too few clusters."""
         radius = self.diameter / 2 if len(self.points) else 0.0
         return statistics.fractal_dimension(self.points, self.clusters(contact), radius)
@@ -424,13 +428,13 @@ class ParticleCloud(Calibrated, WithProvenance):
         return mixing(self.points, classes, neighbours)
 
     def radial_distribution(
-        self, bin_width: float | None = None, r_max: float | None = None, correction: str = "slab"
+        self, bin_width: Length | None = None, r_max: Length | None = None, correction: str = "slab"
     ) -> RadialDistribution:
         """g(r) of the particles in the field of view.
 
         Parameters
         ----------
-        bin_width, r_max : float, optional
+        bin_width, r_max : length, optional
             In :attr:`units`. By default a sixteenth of a diameter, and eight diameters or half of
             the field of view, whichever is less.
         correction : {"slab", "none"}
@@ -445,13 +449,13 @@ class ParticleCloud(Calibrated, WithProvenance):
         sides = np.diff(self.field, axis=1).ravel()
         half = float(sides.min()) / 2
         usual = self._length_scale
-        r_max = min(8 * usual, half) if r_max is None else as_number(r_max, "r_max", self.units)
+        r_max = min(8 * usual, half) if r_max is None else as_length(r_max, "r_max", self.units)
         if bin_width is None:
             bin_width = min(usual / 16, r_max / 10)
         return radial_distribution(
             self.points[inside],
             (*sides, max(self.thickness, 1e-6 * half)),
-            as_number(bin_width, "bin_width", self.units),
+            as_length(bin_width, "bin_width", self.units),
             r_max,
             correction,
             self.units,
@@ -501,7 +505,7 @@ class ParticleCloud(Calibrated, WithProvenance):
 
     # Output ------------------------------------------------------------------------------------
 
-    def to_dataframe(self, contact: float | None = None) -> pd.DataFrame:
+    def to_dataframe(self, contact: Length | None = None) -> pd.DataFrame:
         """Table of the particles.
 
         Columns: x, y, z and their sigma, radius and its sigma, area (of the projection),

@@ -11,6 +11,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.files.paths import path_to_read, path_to_write
 from hyperspy_stereo.geometry.affine import as_affine
+from hyperspy_stereo.geometry.lengths import as_pixel_size
 from hyperspy_stereo.geometry.points import as_number, as_shape
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
 from hyperspy_stereo.lines.line_set import LineSet
@@ -136,6 +137,7 @@ class DislocationNetwork(LineSet):
             raise ValueError(
                 "Depth needs the incidences of the views: incidence=(views, 2) in mrad."
             )
+        pixel_size, units = as_pixel_size(pixel_size, units)
         size = as_number(pixel_size, "pixel_size", "units per pixel")
         if size <= 0:
             raise ValueError(f"pixel_size must be positive; {pixel_size!r} was given.")

@@ -2,17 +2,40 @@
 
 from __future__ import annotations
 
+from itertools import combinations
 from typing import TYPE_CHECKING
 
 import numpy as np
 import pandas as pd
 
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 MICROMETRES_PER_METRE = 1e6
+MAX_SHARED_FRACTION = 0.02  # of an area, as along the border of two regions
+
+
+def add_result(result: ProjectedLines, others: list[ProjectedLines]) -> list[ProjectedLines]:
+    """Return some results after a further one, unless they contain it or parts of it."""
+    if result in others:
+        return others
+    if any(_share_area(result, other) for other in others):
+        warn_user(
+            "The result on which pool() is called is left out, since those in the list count parts "
+            "of the same area. ProjectedLines.pool([...]) pools a list alone.",
+            RecordedWarning,
+        )
+        return others
+    return [result, *others]
+
+
+def _share_area(first: ProjectedLines, second: ProjectedLines) -> bool:
+    if first.picture is None or second.picture is None:
+        return first is second
+    return first.picture.measure_shared_fraction(second.picture) > MAX_SHARED_FRACTION
 
 
 def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:
@@ -24,6 +47,14 @@ def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:
             raise ValueError(
                 f"Result {number} has no density in m⁻²: give it by measure(thickness=..., "
                 "pixel_size=...)."
+            )
+        if np.isnan(result.density):
+            raise ValueError(f"The density of result {number} is {result._describe_density()}.")
+    for (first, one), (second, other) in combinations(enumerate(results), 2):
+        if _share_area(one, other):
+            raise ValueError(
+                f"Results {first} and {second} count the same part of one image, which would "
+                "enter the mean twice. Leave one out, or give them regions that do not overlap."
             )
     to_um = MICROMETRES_PER_METRE * np.array([METRES[each.units] for each in results])
     sources = [each.provenance.get("Stereo", {}).get("sources", []) for each in results]
@@ -46,10 +77,13 @@ def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:
     mean = weights @ densities
     by_scatter = np.linalg.norm(weights * (densities - mean)) / np.sqrt(1 - weights @ weights)
     by_counting = np.linalg.norm(weights * [each._counting_error() for each in results])
+    if mean == 0:  # the upper limit is that of the whole area
+        by_counting = 1 / np.sum([1 / each._counting_error() for each in results])
     of_thickness = (weights * densities) @ [e.thickness_error / e.thickness for e in results]
+    of_detection = weights @ [each._detection_error() for each in results]
     last_row = {
         "density": mean,
-        "density_error": np.hypot(max(by_scatter, by_counting), of_thickness),
+        "density_error": np.linalg.norm([max(by_scatter, by_counting), of_detection, of_thickness]),
         **{name: table[name].sum() for name in ("lines", "length_um", "area_um2")},
         "thickness_um": volumes.sum() / table.area_um2.sum(),
         "checked": table.checked.all(),

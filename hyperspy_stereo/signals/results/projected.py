@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 #: Mean length of lines of random direction over that of their projection (J. E. Bailey and
 #: P. B. Hirsch, Phil. Mag. 5 (1960) 485).
 ISOTROPIC_FACTOR = 4 / np.pi
+MAX_UNSEEN_LINES = 3.0  # the mean number at which 5 % of all areas have none
 FIGURE_WIDTH_INCH, LEGEND_HEIGHT_INCH = 6.0, 0.35
 CONFIRMATION = "editor.confirm()"
 
@@ -36,7 +37,7 @@ class ProjectedLines:
     Attributes
     ----------
     lines : list of (N, 2) ndarray
-        x and y along each line, from junction to junction, in `units`.
+        x and y along each line, from junction to junction, on the axes of the image in `units`.
     area : float
         Area of the specimen that the image shows, in `units` squared.
     thickness, thickness_error : float
@@ -53,6 +54,13 @@ class ProjectedLines:
         Source files, settings, decisions, warnings and corrections.
     unsure_lines : list of (N, 2) ndarray
         The parts of the counted and of the removed lines of which the detector is unsure.
+    hidden_length : float
+        Length that other lines are expected to hide where lines crowd. The density includes it.
+    length_error : float
+        1-sigma of the length by false, missed and hidden lines; it is smaller after a check. It is
+        NaN, and so is the density, in an unchecked image that is full of unsure lines.
+    dislocation_index : list of int
+        The dislocation that each line is a part of, followed through crossings.
     """
 
     lines: list[np.ndarray]
@@ -65,11 +73,14 @@ class ProjectedLines:
     picture: Picture | None = None
     provenance: dict[str, Any] = field(default_factory=dict)
     unsure_lines: list[np.ndarray] = field(default_factory=list)
+    hidden_length: float = 0.0
+    length_error: float = 0.0
+    dislocation_index: list[int] = field(default_factory=list)
 
     @cached_property
     def line_lengths(self) -> np.ndarray:
         """Projected length of each line."""
-        return _measure_lengths(self.lines)
+        return measure_lengths(self.lines)
 
     @property
     def total_length(self) -> float:
@@ -79,26 +90,37 @@ class ProjectedLines:
     @property
     def removed_length(self) -> float:
         """Projected length of the `removed_lines`, which is no part of `total_length`."""
-        return float(_measure_lengths(self.removed_lines).sum())
+        return float(measure_lengths(self.removed_lines).sum())
 
     @property
     def unsure_length(self) -> float:
         """Projected length of the `unsure_lines`, by which `total_length` may be off."""
-        return float(_measure_lengths(self.unsure_lines).sum())
+        return float(measure_lengths(self.unsure_lines).sum())
 
     @property
     def density(self) -> float:
         """Length per volume in `density_units`, if the lines run in all directions alike."""
-        return self.total_length * self._density_per_length()
+        length = np.nan if np.isnan(self.length_error) else self.total_length + self.hidden_length
+        return length * self._density_per_length()
 
     @property
     def density_error(self) -> float:
-        """1-sigma of `density`, from the number of lines and from the thickness."""
+        """1-sigma of `density`, by counting, by the detection and by the thickness.
+
+        Without any line, twice this error is the upper limit of the density, at 95 %.
+        """
         of_thickness = self.density * self.thickness_error / self.thickness
-        return float(np.hypot(self._counting_error(), of_thickness))
+        errors = self._counting_error(), self._detection_error(), of_thickness
+        return float(np.linalg.norm(errors))
 
     def _counting_error(self) -> float:
-        return float(np.linalg.norm(self.line_lengths)) * self._density_per_length()
+        if not self.lines:  # a line of random direction has this mean length in a foil
+            return MAX_UNSEEN_LINES / 2 * (np.pi / 2 * self.thickness) * self._density_per_length()
+        whole = np.bincount(self.dislocation_index or range(len(self.lines)), self.line_lengths)
+        return self.density * float(np.linalg.norm(whole) / (whole.sum() or 1.0))
+
+    def _detection_error(self) -> float:
+        return self.length_error * self._density_per_length()
 
     @property
     def density_units(self) -> str:
@@ -109,7 +131,7 @@ class ProjectedLines:
         if not self._has_thickness:
             raise ValueError(
                 "One image does not show the thickness of the foil, which a density needs: give "
-                f"it in {self.units}, measure(thickness=...)."
+                'it as measure(thickness="150 nm").'
             )
         return ISOTROPIC_FACTOR / (self.area * self.thickness) / METRES.get(self.units, 1.0) ** 2
 
@@ -134,7 +156,7 @@ class ProjectedLines:
         causes = self.removed_causes or ["removed"] * len(self.removed_lines)
         columns = {
             "line": np.arange(len(lines)),
-            "length": _measure_lengths(lines),
+            "length": measure_lengths(lines),
             "x": middles[:, 0],
             "y": middles[:, 1],
             "counted": np.arange(len(lines)) < len(self.lines),
@@ -142,21 +164,29 @@ class ProjectedLines:
         }
         return pd.DataFrame(columns).assign(units=self.units)
 
-    @staticmethod
-    def pool(results: Iterable[ProjectedLines]) -> pd.DataFrame:
-        """Return a table of the densities of several images, whose last row is their mean.
+    def pool(self, results: Iterable[ProjectedLines] = ()) -> pd.DataFrame:
+        """Return a table of the densities of this image and of others, with their mean at the end.
 
         The mean is weighted by the volumes. Its error is that of the scatter between the images,
-        and at least that of counting. The errors of the thickness are taken to be common to all.
+        and at least that of counting. The errors of the detection and of the thickness are taken
+        to be common to all. ``ProjectedLines.pool([a, b, c])`` is the same as ``a.pool([b, c])``.
 
         Raises
         ------
         ValueError
-            If there are fewer than two results, or one lacks its thickness or its pixel size.
-        """
-        from hyperspy_stereo.signals.results.pooled_densities import pool_densities
+            If there are fewer than two results, one lacks its thickness or its pixel size, or two
+            of `results` count the same part of an image.
 
-        return pool_densities(list(results))
+        Warns
+        -----
+        UserWarning
+            If `results` contain parts of this one, which is then left out.
+        """
+        from hyperspy_stereo.signals.results.pooled_densities import add_result, pool_densities
+
+        if not isinstance(self, ProjectedLines):  # called on the class
+            return pool_densities(list(self))
+        return pool_densities(add_result(self, list(results)))
 
     def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
         """Show the counted, removed and unsure lines and the excluded area on the image.
@@ -209,6 +239,11 @@ class ProjectedLines:
         return self.provenance.get("Stereo", {}).get("edits", [])
 
     def _describe_density(self) -> str:
+        if np.isnan(self.length_error):
+            return "not known, as most lines are unsure: check them in edit()"
+        if not self.lines:
+            limit = format_with_error(2 * self.density_error, 0, self.density_units)
+            return f"below {limit}, at 95 %"
         return format_with_error(self.density, self.density_error, self.density_units)
 
     def _with_unit(self, value: float, power: int = 1) -> str:
@@ -237,6 +272,7 @@ class ProjectedLines:
             ("projected length", self._with_unit(self.total_length)),
             ("removed length", self._with_unit(self.removed_length)),
             ("unsure length", self._with_unit(self.unsure_length)),
+            ("hidden by crowding", self._with_unit(self.hidden_length)),
             ("valid area", area),
         ]
         if self._has_thickness:
@@ -267,7 +303,8 @@ class ProjectedLines:
         return printable(f"<ProjectedLines: {text}; {self._describe_check()}>")
 
 
-def _measure_lengths(lines: list[np.ndarray]) -> np.ndarray:
+def measure_lengths(lines: list[np.ndarray]) -> np.ndarray:
+    """Return the length of each line (n, 2)."""
     if not lines:
         return np.zeros(0)
     line_index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])

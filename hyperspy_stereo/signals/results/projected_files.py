@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
 FORMAT, VERSION = "hyperspy_stereo projected lines", 2
 LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
-SCALARS = ("area", "thickness", "thickness_error", "units", "removed_causes", "provenance")
+SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
+SCALARS += ["hidden_length", "length_error", "dislocation_index"]  # which version 1 lacks
 
 
 def write_archive(result: ProjectedLines, path: Path) -> Path:
@@ -46,18 +47,23 @@ def read_archive(path: str | Path) -> dict[str, Any]:
     with whole_file(path, "file of projected lines"), np.load(path) as archive:
         description = json.loads(str(archive["metadata"]))
         check_format(description, FORMAT, VERSION)
-        fields = {name: description[name] for name in SCALARS}
+        fields = {name: description[name] for name in description.keys() & SCALARS}
         for name in archive.keys() & LINES:
             fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
         if "grey" in archive:
             sizes = int(archive["binning"]), float(archive["pixel_size"])
-            fields["picture"] = Picture(archive["grey"], archive["is_valid"], *sizes)
+            axes = [tuple(archive[key].tolist()) for key in ("origin", "signs") if key in archive]
+            fields["picture"] = Picture(archive["grey"], archive["is_valid"], *sizes, *axes)
         return fields
 
 
 def write_table(result: ProjectedLines, path: Path) -> Path:
     """Write the table of the lines to a ``.csv`` file, below the figures as comments."""
     kinds.PROJECTED_LINES.check_target(path)
-    figures = {"format": FORMAT, **dict(result._list_figures())}
+    figures: dict[str, Any] = {"format": FORMAT, "units": result.units}
+    names = ["area", "total_length", "removed_length", "unsure_length", "hidden_length"]
+    if result._has_thickness:
+        names += ["thickness", "thickness_error", "density", "density_error", "density_units"]
+    figures |= {name: getattr(result, name) for name in [*names, "is_checked"]}
     comments = "".join(f"# {name}: {inert_json(value)}\n" for name, value in figures.items())
     return write_file(path, comments + result.table().to_csv(index=False, lineterminator="\n"))

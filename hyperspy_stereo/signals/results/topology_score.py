@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.line_set import LineSet
@@ -29,7 +30,7 @@ def score_topology(
     tolerance: tuple[float, float] | None = None,
 ) -> NetworkTopology:
     """See `DislocationNetwork.topology_score`."""
-    given_tolerance, graph = check_tolerance(tolerance), build_graph(network)
+    given_tolerance, graph = check_tolerance(tolerance, network.units), build_graph(network)
     if reference is None:
         return NetworkTopology(graph, None, network.units, n_lines=network.n_lines)
     radius = CONTACT_PX * network.pixel_size
@@ -49,11 +50,11 @@ def build_graph(network: LineSet) -> LineGraph:
     return LineGraph.of_lines(_lines_in(network, network.units), CONTACT_PX * network.pixel_size)
 
 
-def check_tolerance(tolerance: tuple[float, float] | None) -> Tolerance | None:
+def check_tolerance(tolerance: tuple[Length, Length] | None, units: object) -> Tolerance | None:
     """Return the argument `tolerance` of ``topology_score()``, or refuse it."""
     if tolerance is None:
         return None
-    values = np.asarray(tolerance)
+    values = np.asarray(as_lengths(tolerance, "tolerance", units))
     is_pair = values.shape == (2,) and values.dtype.kind in "iuf"
     if not is_pair or not np.all(np.isfinite(values) & (values > 0)):
         raise ValueError(

@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.lengths import as_lengths
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.runtime.progress import counted
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -208,7 +209,8 @@ class _Detectors:
 
 
 def _checked_depths(signal: Signal2D, depths: ArrayLike, px_per_depth: float) -> np.ndarray:
-    values = checks.number_array(depths, "depths")
+    units = signal.axes_manager.navigation_axes[0].units
+    values = checks.number_array(as_lengths(depths, "depths", units), "depths")
     if values.ndim > 1 or not values.size or not np.isfinite(values).all():
         raise ValueError(
             "depths must be one number or a sequence of them, counted from the focus in the unit "

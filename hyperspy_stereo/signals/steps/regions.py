@@ -10,6 +10,7 @@ from hyperspy.signals import BaseSignal
 from scipy import ndimage
 
 from hyperspy_stereo.files.pictures import without_colour
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.image.bad_pixels import without_outliers
 from hyperspy_stereo.image.local_spectra import (
     MIN_WINDOW_PX,
@@ -25,7 +26,7 @@ MIN_WINDOWS_PER_REGION = 4
 
 
 def texture_regions(
-    signal: BaseSignal, ndim: int, number: int, window: float | None, ignore_rotation: bool
+    signal: BaseSignal, ndim: int, number: int, window: Length | None, ignore_rotation: bool
 ) -> Regions:
     """See `Micrograph.regions`; `ndim` is 2 for an image and 3 for a volume."""
     if not isinstance(number, int | np.integer) or not 2 <= number <= 20:
@@ -87,10 +88,11 @@ def _checked_values(signal: BaseSignal, ndim: int) -> np.ndarray:
     return ((values - values.mean(dtype=float)) / values.std(dtype=float)).astype(np.float32)
 
 
-def _window_in_px(signal: BaseSignal, window: float) -> float:
+def _window_in_px(signal: BaseSignal, window: Length) -> float:
     axis = signal.axes_manager.signal_axes[0]
     units = axis.units if isinstance(axis.units, str) else "px"
-    window_px = round(checks.real_number(window, "window", units) / abs(axis.scale))
+    window = as_length(window, "window", units)
+    window_px = round(window / abs(axis.scale))
     smallest, largest = MIN_WINDOW_PX[signal.data.ndim], min(signal.data.shape)
     if not smallest <= window_px <= largest:
         raise ValueError(

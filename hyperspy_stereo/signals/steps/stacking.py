@@ -11,6 +11,7 @@ from hyperspy.signals import BaseSignal
 
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_channels
+from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import (
@@ -40,7 +41,7 @@ def as_list(images) -> list:
     return list(images)
 
 
-def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[str, Any]:
+def stacked(images: dict, pixel_size: Length | None, units: str | None) -> dict[str, Any]:
     """Check and stack named images: the arguments of a StereoPair without directions."""
     arrays, signals = {}, {}
     for name, image in images.items():
@@ -153,11 +154,12 @@ def _ratio(unit: str, other: str) -> float:
 
 
 def _axes(
-    first: BaseSignal | None, shape: tuple, pixel_size: float | None, units: str | None
+    first: BaseSignal | None, shape: tuple, pixel_size: Length | None, units: str | None
 ) -> list[dict]:
     """Axes of a stack of views, from a signal's calibration or from what the user says."""
     if units is not None and (not isinstance(units, str) or not units):
         raise TypeError(f"units must be text such as 'nm', got {units!r}.")
+    pixel_size, units = as_pixel_size(pixel_size, units)
     units = None if units is None else length_unit(units, "the pair")
     size = None
     if pixel_size is not None:
@@ -175,7 +177,7 @@ def _axes(
         if units != "px" and not known_pixel_size(size, units):
             raise ValueError(
                 f"pixel_size={size:g} {units} cannot be the size of a pixel in an image of a foil: "
-                "check the unit, and give for example pixel_size=2.5, units='nm'."
+                "check the unit, and give for example pixel_size='2.5 nm'."
             )
     scale, offset = (size or 1.0, size or 1.0), (0.0, 0.0)
     image_axes = [] if first is None else list(first.axes_manager.signal_axes[::-1])  # y, x

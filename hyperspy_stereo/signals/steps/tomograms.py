@@ -16,6 +16,7 @@ from tqdm import tqdm
 from hyperspy_stereo.engines.tomography import cleaning, consistency
 from hyperspy_stereo.engines.tomography.reconstruction import TiltSeries, reconstruct_volume
 from hyperspy_stereo.engines.tomography.time_resolved import reconstruct_over_time
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.tomogram import Tomogram
@@ -36,7 +37,7 @@ POLARITY_VIEWS = 3  # the least tilted ones, of which one may be blocked
 def tomogram_of(
     series: ViewStack,
     method: str,
-    thickness: float | None,
+    thickness: Length | None,
     polarity: str,
     iterations: int,
     show_progressbar: bool | None,
@@ -51,7 +52,8 @@ def tomogram_of(
     width, height = series.axes_manager.signal_shape
     depth = round(DEFAULT_DEPTH * width)
     if thickness is not None:
-        depth = round(checks.real_number(thickness, "thickness", units) / pixel_size)
+        thickness = as_length(thickness, "thickness", units)
+        depth = round(thickness / pixel_size)
     if not 2 <= depth <= 4 * width:
         raise ValueError(
             f"thickness is {thickness!r} {units}, or {depth} px; it must be between 2 px and four "

@@ -89,6 +89,7 @@ class MicrographEditor(CorrectionPanel):
         self._steps: list[Step] = []
         self._undone: list[Step] = []
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
+        self._taken_up: list[Edit] = []  # of the file, and not yet met again in a script
         self._clicks: list[tuple[float, float]] = []
         self._canvas: MicrographCanvas | None = None
         self._before = measurement.start
@@ -139,6 +140,7 @@ class MicrographEditor(CorrectionPanel):
         step = self._steps[-1]
         self._go_to(self._steps[:-1], f"Undone: {step.edit.tool}")
         self._undone.append(step)
+        self._taken_up = [edit for edit in self._taken_up if edit != step.edit]
         return self
 
     def redo(self) -> MicrographEditor:
@@ -156,6 +158,11 @@ class MicrographEditor(CorrectionPanel):
     def _correct(self, tool: str, *positions: Any) -> MicrographEditor:
         if tool in TOOLS and TOOLS[tool].n_positions == ANY_NUMBER and len(positions) == 1:
             positions = tuple(positions[0]) if np.ndim(positions[0]) == 2 else positions
+        # A notebook that runs again repeats the calls whose corrections its file contains.
+        for edit in self._taken_up:
+            if edit.tool == tool and np.array_equal(edit.positions, positions):
+                self._taken_up.remove(edit)
+                return self
         self._go_to([*self._steps, self._make_step(tool, positions)], tool.capitalize())
         self._undone = []
         return self
@@ -187,6 +194,7 @@ class MicrographEditor(CorrectionPanel):
                 self._steps.append(self._make_step(edit.tool, edit.positions))
             except ValueError:
                 self._unused.append(edit)
+        self._taken_up = [step.edit for step in self._steps]
         doubts = []
         if not has_same_lines:
             doubts.append(
@@ -275,14 +283,14 @@ class MicrographEditor(CorrectionPanel):
                 self._refresh()
                 self._status.value = f"Point {len(self._clicks)} is set. {TOOLS[tool].hint}"
                 return
-        positions, self._clicks = self._clicks, []
+        positions, self._clicks, self._taken_up = self._clicks, [], []
         self._try(getattr(self, tool), *positions)
 
     def _refresh(self) -> None:
         if self._canvas is None:
             return
         state, before, lines = self._state, self._before, self.lines
-        paths, pixel = state.detected.pieces.paths, self._measurement.pixel_size
+        paths = state.detected.pieces.paths
         lost, gained = (
             [paths[number] for number in np.flatnonzero(one.is_counted & ~other.is_counted)]
             for one, other in ((before, state), (state, before))
@@ -292,7 +300,7 @@ class MicrographEditor(CorrectionPanel):
             [p for line in each for p in state.area.clip(line)] for each in (lost, gained)
         )
         kinds = lines.removed_lines, lines.lines, lines.unsure_lines
-        shown = [[line / pixel for line in each] for each in kinds]
+        shown = [self._measurement.picture.to_pixels(each) for each in kinds]
         self._canvas.show([*shown, lost, gained], state.area.is_valid, self._clicks)
         self._figures.value = _format_figures(lines)
         self._update_copies_later()

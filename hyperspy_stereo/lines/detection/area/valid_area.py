@@ -51,7 +51,7 @@ def find_excluded_area(
     causes[~has_data] = Cause.NO_DATA
 
     binning = max(min(image.shape) // BLANK_SEARCH_SIDE_PX, 1)
-    small = binned(image, binning, crop=True)
+    small = binned(image, binning, crop=True).astype(np.float32)  # unsigned has no negative
     is_valid = binned(causes, binning, crop=True) == 0
     is_patch = find_filled_patches(small) & is_valid
     _exclude(causes, is_patch, binning, Cause.NO_DATA)

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
 from hyperspy_stereo.geometry.points import check_thickness
+from hyperspy_stereo.lines.density import continued_lines
 from hyperspy_stereo.lines.detection.area.valid_area import (
     exclude_outside,
     fill_missing,
@@ -18,19 +20,22 @@ from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
+from hyperspy_stereo.lines.projected_length import estimate_hidden_length, estimate_length_error
 from hyperspy_stereo.plotting.annotated.counted_lines import Picture
 from hyperspy_stereo.records.provenance import record_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, record_warnings
 from hyperspy_stereo.runtime.code_pages import printable
-from hyperspy_stereo.signals.results.projected import ProjectedLines
+from hyperspy_stereo.signals.results.projected import ProjectedLines, measure_lengths
 from hyperspy_stereo.signals.steps.detecting import as_map
-from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map
+from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, check_dislocation_pixel
 from hyperspy_stereo.signals.steps.lines.decisions import write_decisions
 from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view
-from hyperspy_stereo.signals.steps.settings.roi import describe_roi
+from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
+
+BY_EYE = ("masks", "edited")  # methods of a map
 
 
 class Measurement:
@@ -40,8 +45,8 @@ class Measurement:
     ----------
     maps, view, roi
         The map, the number of the view, and the part of it that is measured.
-    thickness, thickness_error : float, optional
-        Of the foil, in the unit of the result.
+    thickness, thickness_error : length, optional
+        Of the foil; a bare number is in the unit of the result.
     calibration : (float, str)
         The size of a pixel and its unit.
     """
@@ -51,20 +56,27 @@ class Measurement:
         maps: DislocationMap,
         view: int,
         roi: Any,
-        thickness: float | None,
-        thickness_error: float,
+        thickness: Length | None,
+        thickness_error: Length,
         calibration: tuple[float, str],
     ) -> None:
         self.pixel_size, self.units = calibration
         self._foil = np.nan, np.nan
         if thickness is not None:
-            self._foil = check_thickness(thickness, thickness_error, self.units)
+            self._foil = check_thickness(
+                *as_foil_thickness(thickness, thickness_error, self.units), self.units
+            )
         self._maps = maps.inav[view] if maps.axes_manager.navigation_dimension else maps
         self._lines = lines_of_view(self._maps, 0, roi)
         images = self._maps.attached("images")
         self.image = 1.0 - self._lines.line if images is None else images[0]
         self.start = Corrected.start(Detected(self._lines, self._describe_pieces))
-        self._picture = Picture.of_image(self.image, self.start.area.is_valid, self.pixel_size)
+        grid = Grid.of_axes(self._maps.axes_manager.signal_axes)
+        self.picture = Picture.of_image(self.image, self.start.area.is_valid, self.pixel_size)
+        self.picture = self.picture._replace(
+            origin=tuple((grid.origin * self.pixel_size / np.abs(grid.step)).tolist()),
+            signs=tuple(np.sign(grid.step).tolist()),
+        )
         settings = {
             "pixel_size": self.pixel_size,
             "roi": None if roi is None else describe_roi(roi),
@@ -78,7 +90,8 @@ class Measurement:
         return describe_pieces(view, self._lines.pieces, scale)
 
     def check_result(self) -> None:
-        """Refuse an image without an area, and warn of a density in pixels."""
+        """Refuse an image without an area or a possible pixel size; warn of a density in px."""
+        check_dislocation_pixel(self.pixel_size, self.units, self._lines.decisions.scale)
         if self.start.area.n_pixels == 0:
             raise ValueError(
                 "This image has no valid area: it is NaN, blank or outside the roi everywhere. "
@@ -87,8 +100,8 @@ class Measurement:
         if self.units == "px" and not np.isnan(self._foil[0]):
             message = (
                 f"The image has no pixel size, so the thickness is taken to be {self._foil[0]:g} "
-                "px, and the density is in px⁻². Give the size of a pixel in nm, pixel_size=..., "
-                "and the thickness in nm too."
+                "px, and the density is in px⁻². Give both with their unit, such as "
+                'pixel_size="2.5 nm" and thickness="150 nm".'
             )
             warnings.warn(printable(message), CalibrationWarning, stacklevel=3)
             record_warnings(
@@ -98,18 +111,29 @@ class Measurement:
     def measure(self, state: Corrected, edits: Sequence[str] = ()) -> ProjectedLines:
         """Return the result of a state of the corrections, which some `edits` have led to."""
         removed, causes = state.list_removed()
-        step = self._picture.binning
+        step = self.picture.binning
         stereo = self._record["Stereo"] | ({"edits": list(edits)} if edits else {})
+        counted, unsure = state.list_counted(), state.list_unsure()
+        pixel = state.detected.working_pixel
+        length, unsure_length = (measure_lengths(each).sum() / pixel for each in (counted, unsure))
+        area = state.area.n_pixels / pixel**2
+        hidden = estimate_hidden_length(length, area)
+        # Masks are the work of an eye too.
+        is_checked = bool(edits) or stereo.get("Detection", {}).get("method") in BY_EYE
+        error = estimate_length_error(length, unsure_length, area, is_checked)
         return ProjectedLines(
-            lines=[self.pixel_size * line for line in state.list_counted()],
+            lines=self.picture.to_positions(counted),
             area=state.area.n_pixels * self.pixel_size**2,
             thickness=self._foil[0],
             thickness_error=self._foil[1],
             units=self.units,
-            removed_lines=[self.pixel_size * line for line in removed],
+            removed_lines=self.picture.to_positions(removed),
             removed_causes=causes,
-            unsure_lines=[self.pixel_size * line for line in state.list_unsure()],
-            picture=self._picture._replace(is_valid=state.area.is_valid[::step, ::step]),
+            unsure_lines=self.picture.to_positions(unsure),
+            hidden_length=float(hidden * pixel * self.pixel_size),
+            length_error=float(error * pixel * self.pixel_size),
+            dislocation_index=continued_lines(counted, pixel).tolist(),
+            picture=self.picture._replace(is_valid=state.area.is_valid[::step, ::step]),
             provenance=self._record | {"Stereo": stereo},
         )
 

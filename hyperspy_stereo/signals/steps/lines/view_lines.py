@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def lines_of_view(maps: DislocationMap, view: int, roi: Any = None) -> ImageLines:
     """Return one view of a map in memory as its detection gave it, within any region."""
     causes = exclude_outside(causes_of_view(maps, view), mask_of_roi(roi, maps))
-    line = check_probabilities(maps._views_array()[view]) * (causes != Cause.OUTSIDE_ROI)
+    line = check_probabilities(maps._views_array()[view]) * ~is_excluded(causes)
     area_fraction = 1 - float(is_excluded(causes).mean())
     threshold = float(maps.metadata.get_item("Stereo.Detection.threshold", default=STRICT))
     decisions = read_decisions(maps, view) or _decide_for_mask(maps, view, line > threshold)
@@ -81,6 +81,6 @@ def check_probabilities(array: np.ndarray) -> np.ndarray:
     if array.size and (array.min() < 0 or array.max() > 1):
         raise ValueError(
             f"a map of lines must contain probabilities from 0 to 1, got {array.min():g} to "
-            f"{array.max():g}: divide a mask by its maximum, or call detect_dislocations()."
+            f"{array.max():g}: give a mask to from_masks(), or call detect_dislocations()."
         )
     return array

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from hyperspy_stereo.geometry.lengths import as_lengths
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
@@ -34,6 +35,7 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 MAX_POSITION_ERROR = 0.2  # radii; irregular shapes do not move a centre further
 # Of the quarter of the particles that is farthest from the focus, over that of the nearest quarter.
 MIN_FAR_CONTRAST, MIN_PARTICLES_FOR_BLUR = 0.7, 40
+FRAME_MARGIN_PX = 0.4  # from the centre of the outermost pixel, within which an outline is cut
 
 
 def particle_cloud(maps: ViewStack, depth_range):
@@ -42,6 +44,7 @@ def particle_cloud(maps: ViewStack, depth_range):
     pixel_size, units = maps._image_axes()
     depths = None
     if depth_range is not None:
+        depth_range = as_lengths(depth_range, "depth_range", units)
         if np.shape(depth_range) != (2,):
             raise ValueError(f"depth_range must be (lowest, highest), got {depth_range!r}.")
         unit = "units of the images"
@@ -57,7 +60,9 @@ def particle_cloud(maps: ViewStack, depth_range):
     incidence, images = maps.incidence[shows], maps.attached("images")[shows]
     rows = read_rows(maps)
     detections = [
-        own.shifted(-rows.start) for own, use in zip(detections, shows, strict=True) if use
+        _without_cut(own, maps).shifted(-rows.start)
+        for own, use in zip(detections, shows, strict=True)
+        if use
     ]
     outlined = maps.metadata.get_item("Stereo.Detection.method") in OUTLINED
     match = reconstruct_particles(
@@ -165,13 +170,15 @@ def _refocused_cloud(
 def planar_cloud(maps: ViewStack, view: int) -> ParticleCloud:
     """Return the particles of one view as a cloud in the plane z = 0."""
     pixel_size, units = maps._image_axes()
-    found, rows = read_detections(maps)[view], read_rows(maps)
+    detected, rows = read_detections(maps)[view], read_rows(maps)
+    found = _without_cut(detected, maps)
     width, height = maps.axes_manager.signal_shape
     in_space = ((0, 0), (0, 1))
     outline_units = (pixel_size**2, pixel_size, pixel_size, 1, 1)
     info = {
         "method": str(maps.metadata.get_item("Stereo.Detection.method", default="")),
         "heights": "all particles are at z = 0: one image does not give their depth",
+        "cut_by_frame": len(detected) - len(found),
         "to_field": maps._to_field().tolist(),
     }
     return ParticleCloud(
@@ -190,6 +197,20 @@ def planar_cloud(maps: ViewStack, view: int) -> ParticleCloud:
         to_scan=maps.view_transform,
         scan_shape=maps._scan_shape(),
     )
+
+
+def _without_cut(found: Detections, maps: ViewStack) -> Detections:
+    """Return the particles that the frame does not cut; a fitted circle has its whole size."""
+    if found.contours is not None:
+        first, last = found.contours.min(axis=1), found.contours.max(axis=1)
+    elif maps.metadata.get_item("Stereo.Detection.method") == "contours":
+        first, last = (found.positions + side * found.radius[:, None] for side in (-1, 1))
+    else:
+        return found
+    rows, width = read_rows(maps), maps.axes_manager.signal_shape[0]
+    is_whole = first > np.add((0, rows.start), FRAME_MARGIN_PX)
+    is_whole &= last < np.subtract((width - 1, rows.stop - 1), FRAME_MARGIN_PX)
+    return found.take(is_whole.all(axis=1))
 
 
 def _showing(detections: list[Detections]) -> np.ndarray:

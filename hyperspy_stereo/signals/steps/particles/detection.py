@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import (
     burnt_in,
@@ -86,7 +87,7 @@ class Picture(NamedTuple):
 
 def detected_particles(
     pair: ViewStack,
-    diameter: float | None,
+    diameter: Length | None,
     method: str,
     settings: dict,
     show_progressbar: bool | None = None,
@@ -109,7 +110,7 @@ def detected_particles(
     _checks.image_array(views[0], "a view")
     pixel_size, units = pair._image_axes()
     if diameter is not None:
-        diameter = _checks.real_number(diameter, "diameter", "units of the images") / pixel_size
+        diameter = as_length(diameter, "diameter", units) / pixel_size
         check_diameter(diameter, views.shape[-2:], any_size=method in OUTLINED)
     if method == "refocused":
         return _refocused_map(pair, diameter, settings, show_progressbar)

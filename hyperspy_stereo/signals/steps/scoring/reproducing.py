@@ -76,7 +76,7 @@ def score_scan(
     scan: Diffraction4DStereo, reference: Any, tolerance: Limits, show_progressbar: bool | None
 ) -> Score:
     """See `Diffraction4DStereo.topology_score`."""
-    limits = check_tolerance(tolerance)
+    limits = check_tolerance(tolerance, scan.axes_manager.navigation_axes[0].units)
     is_stack = scan.axes_manager.navigation_dimension == 3
     if reference is not None:
         _refuse_stack(is_stack)
@@ -92,7 +92,7 @@ def score_views(
     views: Any, reference: Any, tolerance: Limits, show_progressbar: bool | None
 ) -> Score:
     """See `StereoPair.topology_score`."""
-    limits = check_tolerance(tolerance)
+    limits = check_tolerance(tolerance, views.axes_manager.signal_axes[0].units)
     check_size(views.data.shape, "topology_score")
     is_stack = views.axes_manager.navigation_dimension == 2
     if reference is not None:
@@ -108,7 +108,7 @@ def score_views(
 
 def score_map(maps: ViewStack, tolerance: Limits, show_progressbar: bool | None) -> Score:
     """See `DislocationMap.topology_score`."""
-    limits = check_tolerance(tolerance)
+    limits = check_tolerance(tolerance, maps.axes_manager.signal_axes[0].units)
     return _score_or_rank(_halve_map(maps, show_progressbar), maps, limits)
 
 
@@ -116,7 +116,7 @@ def score_series(
     series: MapSeries, tolerance: Limits, show_progressbar: bool | None
 ) -> ConditionRanking:
     """See `MapSeries.topology_score`."""
-    limits = check_tolerance(tolerance)
+    limits = check_tolerance(tolerance, series._views.axes_manager.signal_axes[0].units)
     frames = series._for_each_frame(partial(_halve_map, show=False), show_progressbar)
     return _rank([halves for frame in frames for halves in frame], series._views, limits)
 

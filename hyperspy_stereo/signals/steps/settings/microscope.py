@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.files.axes import pixel_along
+from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warn_user
@@ -31,14 +32,16 @@ def write_parameters(
     scan: Signal2D,
     beam_energy: float | None,
     convergence_angle: float | None,
-    step: float | None,
+    step: Length | None,
     defocus_sign: int | None,
 ) -> None:
     """Write the values that are not None; if any is refused, none is written."""
     check_defocus_sign(defocus_sign)
     angle = None if convergence_angle is None else check_semi_angle(convergence_angle)
     energy = _check_within(beam_energy, "beam_energy", "keV", scan_state.ENERGY_LIMITS_KEV)
-    step = _check_within(step, "step", "nm", STEP_LIMITS_NM)
+    step = _check_within(as_lengths(step, "step", "nm"), "step", "nm", STEP_LIMITS_NM)
+    if step is not None:
+        _refuse_two_steps(scan)
     if energy is not None:
         scan.calibration.beam_energy = energy  # pyxem keeps the wavelength too
     if angle is not None:
@@ -46,7 +49,6 @@ def write_parameters(
     if defocus_sign is not None:
         scan.metadata.set_item(DEFOCUS_SIGN, int(defocus_sign))
     if step is not None:
-        _warn_of_two_steps(scan, step)
         for axis in scan.axes_manager.navigation_axes[:2]:
             axis.offset *= step / abs(axis.scale)
             axis.scale = np.sign(axis.scale) * step
@@ -54,15 +56,14 @@ def write_parameters(
         scan_state.current_defocus(scan)
 
 
-def _warn_of_two_steps(scan: Signal2D, step: float) -> None:
+def _refuse_two_steps(scan: Signal2D) -> None:
     axes = scan.axes_manager.navigation_axes[:2]
     sizes = [abs(size) * METRES.get(unit, 1.0) for size, unit in map(pixel_along, axes)]
     if len(sizes) == 2 and abs(sizes[1] / sizes[0] - 1) > MAX_STEP_DIFFERENCE:
-        warn_user(
-            f"The steps of this scan were {sizes[1] / sizes[0]:.3g} times as long along y as "
-            f"along x, and both are now {step:g} nm. If they do differ, this distorts the lines: "
-            "load the scan again, and rebin() it to square steps first.",
-            CalibrationWarning,
+        raise ValueError(
+            f"The steps of this scan are {sizes[1] / sizes[0]:.3g} times as long along y as along "
+            "x, so that one step would distort it. rebin() it to square steps first, or, if its "
+            "axes are wrong, give both the same scale."
         )
 
 
