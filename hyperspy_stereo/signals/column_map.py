@@ -299,9 +299,11 @@ class ColumnMap(SafeSaving, Signal2D):
         In an annular dark-field image the cross-section of each column is compared with simulated
         ones. That needs the energy, both angles and a normalised image. Otherwise, atoms are
         counted only if the histogram has separate peaks, and else `thickness` is relative to the
-        median column. A phase-contrast image is fitted
-        by the image that the columns would make, with focus, tilt, blur and contrast.
-        A film is fitted once, and a column's count changes between frames where the data demand it.
+        median column.
+
+        A phase-contrast image is fitted by the image that the columns would make, with focus, tilt,
+        blur and contrast. A film is fitted once, and a column's count changes between frames where
+        the data demand it.
 
         Parameters
         ----------

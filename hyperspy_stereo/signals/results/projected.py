@@ -114,8 +114,9 @@ class ProjectedLines:
         return float(np.linalg.norm(errors))
 
     def _counting_error(self) -> float:
-        if not self.lines:  # a line of random direction has this mean length in a foil
-            return MAX_UNSEEN_LINES / 2 * (np.pi / 2 * self.thickness) * self._density_per_length()
+        if not self.lines:
+            mean_length = np.pi / 2 * self.thickness  # projected, of a line of random direction
+            return MAX_UNSEEN_LINES / 2 * mean_length * self._density_per_length()
         whole = np.bincount(self.dislocation_index or range(len(self.lines)), self.line_lengths)
         return self.density * float(np.linalg.norm(whole) / (whole.sum() or 1.0))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import fields, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -123,9 +124,10 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
 
     find: Callable[..., ImageLines]
     options: Any
+    # The folder of a model is the same model, and no part of a result.
+    load_model = partial(check_artefacts, record.pop("artefacts", None), settings.get("device"))
     if method == "unet":
-        # The folder of a model is the same model, and no part of a result.
-        check_artefacts(record.pop("artefacts", None), settings.get("device"))
+        load_model()
         path, of_weights = _describe_weights(settings.get("weights"))
         record |= of_weights
         known = replace(
@@ -143,8 +145,12 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
         options = {name: settings[name] for name in settings.keys() - {"holes", "roi"}}
         find = find_ridge_lines
 
+    is_lazy = pair._lazy
+
     def detect(image: np.ndarray, other: np.ndarray) -> ImageLines:
         _checks.warn_if_constant(image)
+        if is_lazy:  # a worker of a cluster has not seen the folder
+            load_model()
         return find(image, replace(known, other=other), options)
 
     return detect, record

@@ -63,9 +63,8 @@ class Measurement:
         self.pixel_size, self.units = calibration
         self._foil = np.nan, np.nan
         if thickness is not None:
-            self._foil = check_thickness(
-                *as_foil_thickness(thickness, thickness_error, self.units), self.units
-            )
+            typed = as_foil_thickness(thickness, thickness_error, self.units)
+            self._foil = check_thickness(*typed, self.units)
         self._maps = maps.inav[view] if maps.axes_manager.navigation_dimension else maps
         self._lines = lines_of_view(self._maps, 0, roi)
         images = self._maps.attached("images")
