@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +28,22 @@ ISOTROPIC_FACTOR = 4 / np.pi
 MAX_UNSEEN_LINES = 3.0  # the mean number at which 5 % of all areas have none
 FIGURE_WIDTH_INCH, LEGEND_HEIGHT_INCH = 6.0, 0.35
 CONFIRMATION = "editor.confirm()"
+
+
+class _WithOwnResult(staticmethod):
+    """A function of a list of results, which a result that it is called on joins."""
+
+    def __get__(self, result: Any, owner: type | None = None) -> Any:
+        if result is None:
+            return self.__func__
+
+        @wraps(self.__func__)
+        def call(results: Iterable[ProjectedLines]) -> Any:
+            from hyperspy_stereo.signals.results.pooled_densities import add_result
+
+            return self.__func__(add_result(result, list(results)))
+
+        return call
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -165,7 +181,8 @@ class ProjectedLines:
         }
         return pd.DataFrame(columns).assign(units=self.units)
 
-    def pool(self, results: Iterable[ProjectedLines] = ()) -> pd.DataFrame:
+    @_WithOwnResult
+    def pool(results: Iterable[ProjectedLines]) -> pd.DataFrame:  # type: ignore[misc]
         """Return a table of the densities of this image and of others, with their mean at the end.
 
         The mean is weighted by the volumes. Its error is that of the scatter between the images,
@@ -183,11 +200,9 @@ class ProjectedLines:
         UserWarning
             If `results` contain parts of this one, which is then left out.
         """
-        from hyperspy_stereo.signals.results.pooled_densities import add_result, pool_densities
+        from hyperspy_stereo.signals.results.pooled_densities import pool_densities
 
-        if not isinstance(self, ProjectedLines):  # called on the class
-            return pool_densities(list(self))
-        return pool_densities(add_result(self, list(results)))
+        return pool_densities(list(results))
 
     def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
         """Show the counted, removed and unsure lines and the excluded area on the image.
