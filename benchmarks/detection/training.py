@@ -1,6 +1,7 @@
 """Train the detector of micrographs, which is told what DINOv2 sees.
 
     python -m benchmarks detection training FOLDER ... [--scenes N] [--steps N] [--work FOLDER]
+        [--start WEIGHTS]
 
 The FOLDERs contain the measured pictures that `scenes.measured` and `traced/` name. One process
 paints scenes while another learns those that are ready. Scenes and snapshots stay in the working
@@ -32,10 +33,9 @@ from hyperspy_stereo.neural.weights import ENCODER, FOLDER, save_weights
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe import scene
 
-N_SPECIMENS, N_SCENES, N_STEPS = 220, 8300, 10_000
+N_SPECIMENS, N_SCENES, N_STEPS = 220, 16_700, 10_000
 N_FIRST_FILES = 20  # of scenes, with which the learning begins
 STEPS_PER_LISTING, STEPS_PER_SNAPSHOT = 100, 500
-FIRST_AVERAGED = 1  # of the snapshots
 SNAPSHOTS_PER_CANDIDATE = 4
 VALIDATION_SEEDS = range(7_290_000, 7_290_060)
 WORST_FRACTION = 0.1  # of the validation images, by which a snapshot is judged
@@ -61,8 +61,10 @@ def paint(pictures: Sequence[Path], work: Path, n_files: int) -> None:
         store.store_scenes(number, sources, work / "scenes")
 
 
-def train(pictures: Sequence[Path], work: Path, n_scenes: int, n_steps: int) -> None:
-    """Paint and learn side by side, and write snapshots."""
+def train(
+    pictures: Sequence[Path], work: Path, n_scenes: int, n_steps: int, start: Path | None
+) -> None:
+    """Paint and learn side by side, from the plain U-Net or a `start`, and write snapshots."""
     (work / "scenes").mkdir(parents=True, exist_ok=True)
     n_files = max(n_scenes // store.SCENES_PER_FILE, 1)
     process = multiprocessing.get_context("spawn").Process
@@ -75,7 +77,10 @@ def train(pictures: Sequence[Path], work: Path, n_scenes: int, n_steps: int) -> 
 
     torch.manual_seed(0)
     network = fitting.start_network()
-    fitting.fit_context(network, files)
+    if start is None:
+        fitting.fit_context(network, files)
+    else:
+        network.load_state_dict(load_file(start))
     losses = []
     for step, (average, loss) in enumerate(fitting.fit(network, files, n_steps), start=1):
         losses.append(loss)
@@ -140,14 +145,13 @@ def choose_snapshots(pictures: Sequence[Path], work: Path, out: Path) -> None:
     """Write the mean of the snapshots up to the one that is best in the worst tenth of images."""
     sources = load_sources(pictures, work)
     snapshots = sorted(work.glob("step_*.safetensors"))
-    first = min(FIRST_AVERAGED, len(snapshots) - 1)
     metrics = {}
-    for stop in range(len(snapshots), first, -SNAPSHOTS_PER_CANDIDATE):
-        candidate = write_weights(snapshots[first:stop], work / "candidate.safetensors", {})
+    for stop in range(len(snapshots), 0, -SNAPSHOTS_PER_CANDIDATE):
+        candidate = write_weights(snapshots[:stop], work / "candidate.safetensors", {})
         metrics[stop] = validate(candidate, pictures, sources)
         print(f"up to {snapshots[stop - 1].stem}: {metrics[stop]}", flush=True)
     best = max(metrics, key=lambda stop: metrics[stop]["worst_tenth_f1"])
-    write_weights(snapshots[first:best], out, metrics[best])
+    write_weights(snapshots[:best], out, metrics[best])
     print(f"{out.name} is the mean up to {snapshots[best - 1].stem}")
 
 
@@ -156,12 +160,13 @@ def main() -> None:
     parser.add_argument("pictures", type=Path, nargs="+")
     parser.add_argument("--scenes", type=int, default=N_SCENES)
     parser.add_argument("--steps", type=int, default=N_STEPS)
+    parser.add_argument("--start", type=Path, help="weights of an earlier call, to train further")
     parser.add_argument("--work", type=Path, default=Path("benchmark_data", "detector"))
     parser.add_argument("--out", type=Path, default=FOLDER / DetectorWeights.LINES_3.file)
     options = parser.parse_args()
     torch.set_num_threads(max(torch.get_num_threads() - 1, 1))  # the painter takes one core
     if not (options.work / f"step_{options.steps:06d}.safetensors").exists():
-        train(options.pictures, options.work, options.scenes, options.steps)
+        train(options.pictures, options.work, options.scenes, options.steps, options.start)
     choose_snapshots(options.pictures, options.work, options.out)
 
 
