@@ -84,6 +84,7 @@ def find_clutter(image: np.ndarray, paths: Sequence[np.ndarray], device: str | N
         return np.zeros(0, bool)
     judge = load_detector(DetectorWeights.DEFAULT, device).judge
     assert judge is not None
-    probability = expit(take_looks(judge, image, [1.0], is_polarity_known=True).log_odds)
+    # The paths are given, so the coarse pass will do, at a third of the time.
+    probability = expit(take_looks(judge, image, [SECOND_SCALE], is_polarity_known=True).log_odds)
     means = [nearest_values(probability, path).mean() for path in paths]
     return np.less(means, MIN_UNSURE_PROBABILITY)
