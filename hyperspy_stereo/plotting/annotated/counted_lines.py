@@ -22,6 +22,7 @@ UNSURE = "white"  # dots on a counted or a removed line
 EXCLUDED_OPACITY = 0.35
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
 LINE_WIDTH_PT = 1.1
+LEGEND_ENTRY_INCH = 1.0
 MIN_SAME_CORRELATION = 0.97  # of two parts of one image, each with its own stretch of contrast
 
 
@@ -137,9 +138,10 @@ def draw_counted_lines(
             handles.append(Patch(color=EXCLUDED, alpha=0.5, lw=0, label="excluded area"))
     scale_bar(ax, (np.ptp(ax.get_ylim()), np.ptp(ax.get_xlim())), pixel, units)
     if handles:
+        width_inch = ax.get_window_extent().width / ax.figure.dpi
         ax.legend(
             handles=handles,
-            ncols=len(handles),
+            ncols=len(handles) if width_inch > len(handles) * LEGEND_ENTRY_INCH else 2,
             frameon=False,
             loc="upper center",
             bbox_to_anchor=(0.5, 0),
