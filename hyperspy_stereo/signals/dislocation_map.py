@@ -11,9 +11,9 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.files.pictures import read_grey_levels, without_channels
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.image.masks import read_line_mask
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
+from hyperspy_stereo.lines.detection.given_masks import read_line_mask
 from hyperspy_stereo.records.provenance import as_code, record_of, variable_name
 from hyperspy_stereo.records.warning_classes import (
     WarningLog,
