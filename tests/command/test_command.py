@@ -186,13 +186,13 @@ def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data,
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
-def test_steps_of_the_file_that_pixel_replaces_are_named(counts, tmp_path, capsys):
+def test_one_pixel_for_two_steps_of_the_file_is_refused(counts, tmp_path, capsys):
     scan = Diffraction4DStereo(counts[:32, :24])
     for axis, step in zip(scan.axes_manager.navigation_axes, (30, 60), strict=True):
         axis.scale, axis.units = step, "Å"
     scan.save(tmp_path / "scan.hspy")
     options = ["--alpha", "60", "--rotation", "-18", "--pixel", "3", "--out", str(tmp_path)]
-    assert main(["scan", str(tmp_path / "scan.hspy"), *options]) == 0
+    assert main(["scan", str(tmp_path / "scan.hspy"), *options]) == 2
     assert "steps of 3 nm in x and 6 nm in y" in capsys.readouterr().err
 
 
