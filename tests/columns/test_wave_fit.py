@@ -82,5 +82,5 @@ def test_a_tilted_slab_is_not_taken_for_a_thin_one():
     counts = np.random.default_rng(0).poisson(image * 12)
     signal = AtomicImage(counts, axes=[{"scale": 0.25, "units": "Å", "size": 96} for _ in "yx"])
     with pytest.warns(UserWarning, match="thickness is open.*against tilt.*on the zone axis"):
-        table = signal.detect_columns("HRTEM").count_atoms("CeO2").columns
+        table = signal.detect_columns("HRTEM").count_atoms("CeO2", beam_energy=300).columns
     assert table["lowest"].median() <= np.median(slab.columns[:, 2]) <= table["highest"].median()
