@@ -108,8 +108,11 @@ def recorded(image: np.ndarray, electrons: float, seed: int = 0) -> AtomicImage:
     """With the noise of so many electrons in a pixel of 0.25 Angstrom."""
     axes = [{"size": size} for size in image.shape[:-2]]
     axes += [{"scale": 0.025, "units": "nm", "size": size} for size in image.shape[-2:]]
+    optics = {"beam_energy": 300.0, "convergence_angle": 21.0, "detector_angles": (60.0, 160.0)}
     return AtomicImage(
-        np.random.default_rng(seed).poisson(image * electrons) / electrons, axes=axes
+        np.random.default_rng(seed).poisson(image * electrons) / electrons,
+        axes=axes,
+        metadata={"Acquisition_instrument": {"TEM": optics}},
     )
 
 

@@ -128,7 +128,7 @@ def printed(page, number: int):
     """Return the JSON that the code of a cell prints, without scrolling to that cell."""
     reply = page.ask(f"{EXECUTE}({CELL}[{number}].model.sharedModel.source)")
     assert reply["status"] == "ok", f"{reply.get('ename')}: {reply.get('evalue')}"
-    return json.loads(reply["text"])
+    return json.loads(reply["text"].rpartition("\r")[2])  # a running clock is overwritten
 
 
 def run_all(page, seconds: float) -> None:
