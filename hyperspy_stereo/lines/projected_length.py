@@ -1,6 +1,6 @@
 """How far the traced length of one image is from the true one. Lengths are in px of the detector.
 
-The constants are chosen by ``python -m benchmarks detection density``.
+``python -m benchmarks detection density`` scores the constants, on images that nobody has checked.
 """
 
 from __future__ import annotations
