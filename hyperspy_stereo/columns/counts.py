@@ -33,6 +33,9 @@ MAX_SUPPORT_FRACTION = 0.015  # of the beam, that vacuum or a support scatters o
 SUPPORT_DISTANCE = 5.0  # Angstrom from the nearest column
 MIN_SUPPORT_AREA = 0.05  # of the image
 INTEGER_STEPS = 65535  # from 0 to 1, in an image of 8 or 16 bits that was converted to floats
+STEP_TOLERANCE = 0.01  # of such a step, by the rounding of float32
+MIN_BEAM_FRACTION = -0.05  # by the noise of a dark reference
+SAMPLE_STRIDE_PX = 4
 HOW_TO_NORMALISE = (
     "beam=, what the image would show with the whole beam on the detector, or "
     "detector=(dark, bright)"
@@ -155,14 +158,15 @@ def _from_zero(curve: Sequence[float]) -> np.ndarray:
 
 def check_normalised(image: np.ndarray, positions: np.ndarray, pixel: float) -> None:
     """Raise an `UncalibratedError` unless the values of an image can be fractions of the beam."""
-    sample = image[::4, ::4].astype(float)
-    grid = 4 * pixel * np.moveaxis(np.indices(sample.shape)[::-1], 0, -1)
+    sample = image[::SAMPLE_STRIDE_PX, ::SAMPLE_STRIDE_PX].astype(float)
+    grid = SAMPLE_STRIDE_PX * pixel * np.moveaxis(np.indices(sample.shape)[::-1], 0, -1)
     is_support = KDTree(positions).query(grid)[0] > SUPPORT_DISTANCE
     has_offset = is_support.mean() > MIN_SUPPORT_AREA
     has_offset = has_offset and np.median(sample[is_support]) > MAX_SUPPORT_FRACTION
     steps = INTEGER_STEPS * sample
-    is_converted = np.abs(steps - steps.round()).max() < 0.01
-    if has_offset or is_converted or image.min() < -0.05 or image.max() > LARGEST_SHARE:
+    is_converted = np.abs(steps - steps.round()).max() < STEP_TOLERANCE
+    is_in_range = image.min() >= MIN_BEAM_FRACTION and image.max() <= LARGEST_SHARE
+    if has_offset or is_converted or not is_in_range:
         raise UncalibratedError("This image is not normalised to the beam", HOW_TO_NORMALISE)
 
 
