@@ -61,7 +61,7 @@ demo: $(INSTALLED)
 ifeq ($(strip $(DEMO) $(DEVICE)),)
 	@$(PY) -m hyperspy_stereo.command.readme_examples --out demo
 else
-	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--field) $(if $(DEVICE),--device "$(DEVICE)")
+	$(PY) -m hyperspy_stereo.command.demo --out demo $(or $(strip $(DEMO)),--field) $(if $(DEVICE),--device "$(DEVICE)")
 endif
 
 # Before each commit: the first test of every file stands for the others.

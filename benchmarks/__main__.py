@@ -23,7 +23,6 @@ SUBJECTS = {
         "joint-fit",
         "real-pairs",
         "tilted-pairs",
-        "reflections",
         "junctions",
         "network-score",
         "noisy-pairs",

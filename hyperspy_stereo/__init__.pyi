@@ -35,7 +35,7 @@ from .signals.mosaic import stitch as stitch
 from .signals.particle_map import ParticleMap as ParticleMap
 from .signals.results.cloud import ParticleCloud as ParticleCloud
 from .signals.results.network import DislocationNetwork as DislocationNetwork
-from .signals.results.topology import TopologyScore as TopologyScore
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
 from .signals.stereo_pair import StereoPair as StereoPair
+from .topology.results import TopologyScore as TopologyScore
 from .widgets.marking.point_marker import mark_points as mark_points

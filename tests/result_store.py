@@ -34,7 +34,7 @@ STORED_FUNCTIONS = (
     "lines.detection.finding.find_lines",
     "lines.detection.judging.find_clutter",
     "lines.fit.refine.refine_lines",
-    "engines.matching.match.match_views",
+    "lines.matching.match.match_views",
     "engines.multiview.notes.indexings.find_indexings",
     "engines.multiview.posing.axis.fit_holder_axis",
     "engines.multiview.posing.placing.place_views",

@@ -42,6 +42,12 @@ def signal(scale, units="nm", shape=(48, 64)):
 
 
 TABLE = {
+    "a unit without a size": (lambda: pair(units="nm"), ValueError, "no pixel size: give it with"),
+    "azimuths in radians": (
+        lambda: StereoPair.from_segments(RNG.random((4, 20, 20)), 3, np.arange(4) * np.pi / 2),
+        ValueError,
+        r"in radians, give \[0\.0, 90\.0, 180\.0, 270\.0\]",
+    ),
     # two images
     "zero angle": (lambda: pair(stereo_angle=0), ValueError, "no depth"),
     "negative angle": (lambda: pair(stereo_angle=-4), ValueError, "exchange the images"),
@@ -358,11 +364,6 @@ WARNED = {
     "rows in degrees": (
         lambda: pair().set_incidence([[4, 0], [-4, 0]]),
         "0.23 degrees.* one number for each view",
-    ),
-    "a unit without a size": (lambda: pair(units="nm"), "1 nm is taken: give pixel_size"),
-    "azimuths in radians": (
-        lambda: StereoPair.from_segments(RNG.random((4, 20, 20)), 3, np.arange(4) * np.pi / 2),
-        r"in radians, give \[0\.0, 90\.0, 180\.0, 270\.0\]",
     ),
     "incidences in degrees": (lambda: deep_maps(0.5).reconstruct(), "times the width .* in mrad"),
     "an image twice": (

@@ -279,8 +279,8 @@ def test_frames_that_few_electrons_leave_empty_are_not_lost(recwarn):
     assert not [w for w in recwarn if "Empty" in str(w.message)]
 
 
-def test_a_vacuum_of_another_camera_length_is_reported():
-    with pytest.warns(UserWarning, match=r"10\.\d px in the scan but of 8\.\d px .* camera length"):
+def test_a_vacuum_of_another_camera_length_is_refused():
+    with pytest.raises(ValueError, match=r"10\.\d px in the scan but of 8\.\d px .* camera length"):
         scan().calibrate_disc(60, vacuum=disc_pattern(radius=8.0))
 
 

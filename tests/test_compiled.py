@@ -118,3 +118,30 @@ def test_a_job_says_while_it_compiles_and_leaves_the_collector_running():
         assert double(double(1)) == 4
     assert told == [COMPILING, "Adding"]
     assert gc.isenabled()
+
+
+SUM_OF_SQUARES = """
+import sys, numba, numpy as np
+import hyperspy_stereo.runtime.compiled
+
+if sys.argv[1] == "primed":
+    numba.njit(lambda x: x**2)(1.5)
+
+@numba.njit(fastmath=True)
+def sum_squares(values):
+    total = 0.0
+    for value in values:
+        total += value**2
+    return total
+
+print(sum_squares(np.random.default_rng(0).normal(size=1000)).hex())
+"""
+
+
+@pytest.mark.slow
+def test_the_last_bits_of_a_kernel_do_not_depend_on_what_was_compiled_before():
+    first, primed = (
+        subprocess.check_output([sys.executable, "-c", SUM_OF_SQUARES, order])
+        for order in ("first", "primed")
+    )
+    assert first == primed

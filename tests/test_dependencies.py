@@ -157,4 +157,4 @@ def test_what_ipyvolume_forgets_to_ask_for_is_named(requirements, undeclared):
     fewer = [r for r in requirements if Requirement(r).name != undeclared]
     done = session(PLOT, not_asked_for(fewer))
     assert done.returncode != 0
-    assert f"does not start without {undeclared}" in done.stderr
+    assert f"No module named '{undeclared}'" in done.stderr

@@ -168,9 +168,6 @@ REPEATED_CELLS = {
             ]
         ],
         "aluminium tilt series": [[*MEASURED_SERIES, percent(FRAMES, BASELINE)]],
-        "own cross-validation": [
-            [Cell("six frames in a mixed", "why cross-validation is undecided")]
-        ],
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
         "Many loops": [

@@ -141,7 +141,7 @@ def small(monkeypatch):
     monkeypatch.setattr(simulation, "random_specimen", lambda *a, **k: full(*a, **{**k, **size}))
     scan = partial(simulation.simulate_4dstem, scan_shape=(32, 32), detector_shape=(16, 16))
     monkeypatch.setattr(simulation, "simulate_4dstem", scan)
-    trial = partial(datasets.simulate_trial, scan_shape=(40, 40))
+    trial = partial(datasets.simulate_trial, scan_shape=(40, 40), converged=False)
     monkeypatch.setattr(datasets, "simulate_trial", trial)
     around = topology.volume_around
     monkeypatch.setattr(

@@ -8,7 +8,8 @@ import pytest
 from skimage.io import imread, imsave
 
 import hyperspy_stereo
-from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, demo
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
+from hyperspy_stereo.command import demo
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
 

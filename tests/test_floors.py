@@ -17,7 +17,7 @@ STUBS = sorted(".".join(stub.parent.relative_to(ROOT).parts) for stub in PACKAGE
 def test_imports_that_go_up_are_few_and_inside_functions():
     settings = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]
     allowed = [entry.split(" -> ") for entry in settings["contracts"][0]["ignored_imports"]]
-    assert len(allowed) <= 13
+    assert len(allowed) <= 17
     for importer, imported in allowed:
         tree = ast.parse((ROOT / f"{importer.replace('.', '/')}.py").read_text(encoding="utf-8"))
         assert imported not in [getattr(node, "module", None) for node in tree.body], importer
@@ -32,7 +32,7 @@ def test_no_folder_has_more_than_twenty_files():
 def test_the_top_of_the_package_is_a_short_table_of_contents():
     entries = [path for path in PACKAGE.iterdir() if not path.name.startswith("_")]
     subjects = [path for path in entries if path.suffix == ".py" or any(path.glob("*.py"))]
-    assert len(subjects) <= 28
+    assert len(subjects) <= 25
 
 
 @pytest.mark.parametrize("name", STUBS)

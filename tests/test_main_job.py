@@ -6,7 +6,8 @@ import warnings
 import numpy as np
 import pytest
 
-from hyperspy_stereo import DislocationNetwork, demo
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.command import demo
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 
 

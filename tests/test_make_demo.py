@@ -29,9 +29,9 @@ def test_a_file_of_the_user_is_not_replaced(name, tmp_path, capsys):
     ("variables", "command"),
     [
         ([], "hyperspy_stereo.command.readme_examples --out demo"),
-        (["FIELD=1"], "hyperspy_stereo.demo --out demo --field"),
-        (["DEVICE=cpu"], 'hyperspy_stereo.demo --out demo --field --device "cpu"'),
-        (["REFINE=1"], "hyperspy_stereo.demo --out demo --crystal Ni"),
+        (["FIELD=1"], "hyperspy_stereo.command.demo --out demo --field"),
+        (["DEVICE=cpu"], 'hyperspy_stereo.command.demo --out demo --field --device "cpu"'),
+        (["REFINE=1"], "hyperspy_stereo.command.demo --out demo --crystal Ni"),
     ],
 )
 def test_make_runs_both_examples_only_without_options(variables, command):

@@ -17,7 +17,9 @@ def count_runs(tmp_path, monkeypatch):
     """A function that counts how often a kernel runs for some arguments, each in a new store."""
     monkeypatch.setattr("tests.result_store.MIN_STORED_SECONDS", 0)
 
-    def count(arguments, effect=lambda _: None, name="scan.kernel", patched="hyperspy_stereo.demo"):
+    def count(
+        arguments, effect=lambda _: None, name="scan.kernel", patched="hyperspy_stereo.command.demo"
+    ):
         runs = []
 
         def kernel(argument):
@@ -58,7 +60,7 @@ def test_a_call_that_changes_its_argument_or_warns_runs_again(count_runs):
 def test_a_kernel_always_runs_under_a_patch_and_in_its_own_tests(count_runs, monkeypatch):
     ones = np.ones(3)
     assert count_runs([ones]) == 1
-    assert count_runs([ones], patched="hyperspy_stereo.image.tiles.SIDE") == 1
+    assert count_runs([ones], patched="hyperspy_stereo.neural.tiles.SIDE") == 1
     monkeypatch.setenv("PYTEST_CURRENT_TEST", "tests/scan/test_kernel.py::test_it")
     assert count_runs([ones]) == 1
 

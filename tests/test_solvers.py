@@ -7,7 +7,7 @@ from scipy.sparse.linalg import splu
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.records.warning_classes import RecordedWarning, WarningLog
-from hyperspy_stereo.solvers import (
+from hyperspy_stereo.runtime.solvers import (
     invert_symmetric,
     skip_if_solver_fails,
     solve_symmetric,

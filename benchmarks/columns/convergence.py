@@ -1,4 +1,4 @@
-"""By how much each simulation moves if one of its steps is halved, or a cut-off is doubled.
+"""By how much each simulation moves if one of its steps is halved, or a cut-off is raised.
 
     python -m benchmarks columns convergence
 
@@ -9,6 +9,7 @@ the rms of the difference over the standard deviation of the finer image, or of 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache, partial
 from types import ModuleType
 from typing import NamedTuple
@@ -40,6 +41,7 @@ from hyperspy_stereo.simulation.imaging import (
     micrograph,
     recording,
 )
+from hyperspy_stereo.simulation.sampling import CONVERGED, Sampling
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import remount_foil
@@ -51,6 +53,7 @@ DETECTORS = {
     "CeO2": ScanSettings(),
 }
 NICKEL = FoilOrientation("Ni", (0, 4, 7), (2, 0, 0))  # 15° from [011], as a user tilts it
+SCAN_SHAPE = 16, 16
 FIELD, PIXEL = 24.0, 0.25  # Angstrom
 
 
@@ -79,6 +82,13 @@ def vary(simulate: Callable[[], np.ndarray], module: ModuleType, name: str, fact
             return simulate()
 
     return Study(simulate, finer)
+
+
+def refine(simulate: Callable[..., np.ndarray], name: str, factor: float) -> Study:
+    """Return the study of a step or a cut-off of the converged sampling."""
+    value = getattr(CONVERGED, name)
+    finer = replace(CONVERGED, **{name: type(value)(factor * value)})
+    return Study(simulate, partial(simulate, sampling=finer))
 
 
 def simulate_curve(name: str, grid_factor: float = 1, **options: float) -> np.ndarray:
@@ -134,24 +144,28 @@ def draw_foil() -> PreparedFoil:
     return deformed_foil(np.random.default_rng(1), NICKEL, (150, 150), 150, 200, 0, 2e-4, 0)
 
 
-def scan_foil(slice_factor: float = 1, supersampling: int = 2) -> np.ndarray:
+def scan_foil(slice_factor: float = 1, sampling: Sampling = CONVERGED) -> np.ndarray:
     """Return the views of a 4D scan, each of 4 x 4 pixels of its detector."""
     microscope = Microscope(convergence_angle=45, pixel_size=3.5, focus_depth=-100)
     camera = many_beams.Camera((32, 32), np.full(2, 15.5), 13.0, 0.6, np.eye(2), 0.045)
-    sampling = (32, 32), slice_factor * recording.SLICE_THICKNESS_NM, supersampling
-    planes = many_beams.many_beam_planes(draw_foil(), microscope, camera, *sampling, {})
-    return planes.reshape(8, 4, 8, 4, 32, 32).sum(axis=(1, 3))
+    grid = SCAN_SHAPE, slice_factor * recording.SLICE_THICKNESS_NM, 2
+    planes = many_beams.many_beam_planes(
+        draw_foil(), microscope, camera, *grid, {}, sampling=sampling
+    )
+    return planes.reshape(8, 4, 8, 4, *SCAN_SHAPE).sum(axis=(1, 3))
 
 
-def image_foil(mode: str) -> np.ndarray:
+def image_foil(mode: str, sampling: Sampling = CONVERGED) -> np.ndarray:
     """Return a micrograph, or with "rays" a bright field by inclined rays."""
     foil = draw_foil()
     mounted = remount_foil(foil, NICKEL, 0.02, np.zeros(2))
     microscope = Microscope(convergence_angle=8, pixel_size=3.0, focus_depth=75)
     if mode == "rays":
-        return bright_field.simulate_bright_field(mounted, microscope, 8, (48, 48))
+        return bright_field.simulate_bright_field(mounted, microscope, 8, (48, 48), sampling)
     sources = tile_strain.StrainSources.of_foil(foil)
-    return micrograph.simulate_micrograph(mounted, sources, microscope, mode, (48, 48))
+    return micrograph.simulate_micrograph(
+        mounted, sources, microscope, mode, (48, 48), sampling=sampling
+    )
 
 
 def list_studies() -> dict[str, Study]:
@@ -162,6 +176,11 @@ def list_studies() -> dict[str, Study]:
         studies[f"cross-sections, grid, {name}"] = Study(few, partial(few, 0.5))
     gold = partial(simulate_curve, "Au")
     stem, tem, rays = (partial(image_foil, mode) for mode in ("BF-STEM", "BF-TEM", "rays"))
+    scan = cache(scan_foil)
+
+    def of_scan(module: ModuleType, name: str, factor: float) -> Study:
+        return vary(scan_foil, module, name, factor)._replace(usual=scan)
+
     return studies | {
         "cross-sections, waves": Study(gold, partial(gold, waves=64, seed=1)),
         "cross-sections, slab": Study(gold, partial(gold, side=22.0)),
@@ -170,21 +189,21 @@ def list_studies() -> dict[str, Study]:
         "HRTEM image, grid": Study(simulate_hrtem, partial(simulate_hrtem, GRID / 2)),
         "HRTEM fit, grid": vary(model_hrtem, image_model, "GRID_ANGSTROM", 0.5),
         "HRTEM fit, box": vary(model_hrtem, image_model, "HALF_BOX_WAVELENGTHS", 2),
-        "4D scan, slices": Study(scan_foil, partial(scan_foil, 0.5)),
-        "4D scan, incidences across the band": Study(scan_foil, partial(scan_foil, 1, 4)),
-        "4D scan, incidences along the band": vary(
-            scan_foil, many_beams, "STEP_ALONG_BAND_PX", 0.5
-        ),
-        "4D scan, rim of the probe": vary(scan_foil, incidences, "MIN_BRIGHTNESS", 0.5),
-        "4D scan, columns": vary(scan_foil, strain_volume, "MAX_COLUMN_SPACING_NM", 0.5),
-        "4D scan, weakest beam": vary(scan_foil, reflections, "MIN_AMPLITUDE", 0.5),
-        "4D scan, excitation error": vary(scan_foil, reflections, "MAX_EXCITATION_ERROR", 2),
-        "4D scan, longest g": vary(scan_foil, reflections, "MAX_G_LENGTH", 2),
+        "4D scan, slices": Study(scan, partial(scan_foil, 0.5)),
+        "4D scan, incidences across the band": refine(scan, "factor_across_band", 2),
+        "4D scan, incidences along the band": refine(scan, "step_along_band_px", 0.5),
+        "4D scan, rim of the probe": of_scan(incidences, "MIN_BRIGHTNESS", 0.5),
+        "4D scan, columns": of_scan(strain_volume, "MAX_COLUMN_SPACING_NM", 0.5),
+        "4D scan, weakest beam": of_scan(reflections, "MIN_AMPLITUDE", 0.5),
+        "4D scan, excitation error": refine(scan, "max_excitation_error", 2),
+        "4D scan, longest g": refine(scan, "max_g_length", 1.5),
         "STEM image, slices": vary(stem, micrograph, "STEM_SLICE_NM", 0.5),
-        "STEM image, incidences": vary(stem, micrograph, "INCIDENCES_PER_FRINGE", 2),
-        "STEM image, beams": vary(stem, micrograph, "STEM_BEAMS", 2),
+        "STEM image, incidences": refine(stem, "incidences_per_fringe", 2),
+        "STEM image, beams": refine(stem, "stem_beams", 1.34),
+        "STEM image, longest g": refine(stem, "max_g_length", 1.5),
         "TEM image, slices": vary(tem, micrograph, "TEM_SLICE_NM", 0.5),
-        "TEM image, beams": vary(tem, micrograph, "TEM_BEAMS", 4 / 3),
+        "TEM image, beams": refine(tem, "tem_beams", 1.25),
+        "TEM image, excitation error": refine(tem, "max_excitation_error", 2),
         "TEM image, straight segments": vary(tem, tile_strain, "SHAPE_TOLERANCE_NM", 0.5),
         "TEM image, near field": vary(tem, tile_strain, "NEAR_MARGIN_NM", 2),
         "bright field by rays, slices": vary(rays, bright_field, "SLICE_THICKNESS_NM", 0.5),

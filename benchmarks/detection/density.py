@@ -55,6 +55,7 @@ def simulate_cases(density: float, first_seed: int) -> Iterator[Case]:
             THICKNESS_NM,
             step=step,
             dose=2000,
+            converged=False,
             mode=mode,
             reflections=[MATERIALS[material]],
             density=density,

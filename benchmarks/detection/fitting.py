@@ -18,8 +18,8 @@ from hyperspy_stereo.lines.detection.verdicts import CLUTTER, CLUTTER_GRID, DISL
 from hyperspy_stereo.neural.context_unet import ContextUNet
 from hyperspy_stereo.neural.device import working_precision
 from hyperspy_stereo.neural.dinov2 import N_FEATURES
-from hyperspy_stereo.neural.weights import load_weights
 from hyperspy_stereo.training.muon import Muon
+from hyperspy_stereo.weights.weight_files import load_weights
 
 ARCHITECTURE = {
     "widths": [24, 48, 64, 96],

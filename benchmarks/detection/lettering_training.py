@@ -24,9 +24,9 @@ from benchmarks.detection.lettered_scenes import (
 )
 from hyperspy_stereo.lines.detection.area import lettering
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.neural.weights import FOLDER as SHIPPED
-from hyperspy_stereo.neural.weights import load_weights, save_weights
 from hyperspy_stereo.training.muon import Muon
+from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
+from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 
 TARGET = SHIPPED / "specimens" / f"{lettering.WEIGHTS}.safetensors"
 FIRST_SEEDS, FURTHER_SEEDS = range(5_900_000, 5_900_700), range(5_900_700, 5_901_400)

@@ -29,9 +29,9 @@ from hyperspy_stereo.lines.detection.detector_weights import KIND, DetectorWeigh
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 from hyperspy_stereo.neural.dinov2 import MODEL
-from hyperspy_stereo.neural.weights import ENCODER, FOLDER, save_weights
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe import scene
+from hyperspy_stereo.weights.weight_files import ENCODER, FOLDER, save_weights
 
 N_SPECIMENS, N_SCENES, N_STEPS = 220, 16_700, 10_000
 N_FIRST_FILES = 20  # of scenes, with which the learning begins

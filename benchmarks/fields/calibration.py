@@ -52,10 +52,10 @@ from hyperspy_stereo.engines.multiview.visibility.evidence import (
     MeasuredField,
     weigh_cues,
 )
-from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.engines.multiview.visibility.reader import READER_FILE, Reader
 from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
-from hyperspy_stereo.lines.series.open_signs import MIN_SIGNED_PROBABILITY
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY, MIN_SIGNED_PROBABILITY
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.request import OperatorNotes
 

@@ -17,11 +17,11 @@ from skimage.exposure import rescale_intensity
 from tifffile import imwrite
 
 from benchmarks.fields.ground import VOLTAGE_KV, Plan, simulate_field
+from benchmarks.fields.spot_pattern import Exposure, simulate_spot_pattern
 from benchmarks.scans.demo_images import save_truth
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.datasets import demo_images
-from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.simulation.scoring import TrueFoil
 
 # The first seed from 118,000 with 45 to 60 lines of over 60 nm in the middle of its foil. It was

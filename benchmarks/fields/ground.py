@@ -16,6 +16,7 @@ from typing import NamedTuple
 import numpy as np
 from scipy import ndimage
 
+from benchmarks.fields.slip_field import fill_with_slip
 from benchmarks.scans.image_ground import (
     AXIS_ERROR_DEG,
     _describe,
@@ -37,7 +38,6 @@ from hyperspy_stereo.simulation.specimens.deformed import deformed_foil, log_uni
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, Setting, mount_crystal
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil, remount_foil
-from hyperspy_stereo.simulation.specimens.slip_field import fill_with_slip
 
 FOLDER = Path("benchmark_data")
 FIRST_SEEDS = {"development": 115_100, "frozen": 115_200}

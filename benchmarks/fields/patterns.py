@@ -26,6 +26,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 import hyperspy_stereo
+from benchmarks.fields.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
@@ -35,7 +36,6 @@ from hyperspy_stereo.engines.multiview.patterns.search import largest_angles
 from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
 from hyperspy_stereo.image.modes import is_scanned
 from hyperspy_stereo.simulation.files import write_dm4
-from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal
 
 FIRST_SEEDS = {"development": 116_000, "frozen": 116_800}

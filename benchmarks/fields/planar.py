@@ -122,6 +122,9 @@ def main() -> None:
     for n_images, group in lines.groupby("n_images"):
         print(f"{n_images} images  {describe(group)}")
     print(f"all       {describe(lines)}")
+    single, sets = lines[lines["size"] == 1], lines[(lines["size"] > 1) & lines.is_true]
+    print(f"single vectors: right {single.is_right.mean():.2f} of {len(single)}")
+    print(f"sets of true lines: right {sets.is_right.mean():.2f} of {len(sets)}")
     narrowed = lines[lines.is_narrowed]
     for _, group in narrowed.groupby(pd.cut(narrowed.stated, PROBABILITY_BINS), observed=True):
         print(

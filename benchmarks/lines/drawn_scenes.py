@@ -1,22 +1,4 @@
-"""The joint fit on lines with exact truth: error at the start, after the fit, and the bound.
-
-Run ``python -m benchmarks.lines.drawn_scenes``. Every row is one scene of ``simulation.geometric``:
-curved lines over a shaded, fringed background, contrast that oscillates with depth and differs
-between views, counting noise, rows that jump. Those were not drawn by the fit's model. Starts are
-the true lines with a smooth error of 4 px rms in depth and 0.5 px across.
-
-Columns: number of lines; rms depth error of the start; median and rms error of the fit where lines
-are neither aligned nor crossing; mean sigma there, and the share of points within 2 sigma; the
-Cramer-Rao bound of the same lines for the dose alone; rms and share within 2 sigma of the flagged
-points; reduced chi-square; seconds of one core. All lengths in px.
-
-``--band`` times 40 lines in 16 views of 128 x 128; ``--pair`` a scene of 512 x 512.
-"""
-
-from __future__ import annotations
-
-import argparse
-import time
+"""Drawn lines with exact truth, for the study "joint-fit"; run alone, it prints a fit's memory."""
 
 import numpy as np
 from scipy.ndimage import gaussian_filter1d
@@ -24,15 +6,7 @@ from scipy.spatial import cKDTree
 
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo.geometry import incidence_pair, project
-from hyperspy_stereo.lines.fit import expected_sigma, fit_curves
 from hyperspy_stereo.simulation.geometric.curves import arrangement
-from hyperspy_stereo.simulation.geometric.scenes import NOISE_LEVELS, stereo_scene
-
-KINDS = ("lines", "pile-up", "crossing", "loop", "tangle", "row-parallel")
-HEADER = (
-    "scene            angle noise lines  start |  median    rms  sigma   in 2   bound |"
-    "  flagged   in 2 |   chi2     s"
-)
 
 
 def pieces(curve: np.ndarray, shape: tuple[int, int], margin: float = 3.0) -> list[np.ndarray]:
@@ -51,45 +25,6 @@ def rough(curve: np.ndarray, rng: np.random.Generator) -> np.ndarray:
     jitter = gaussian_filter1d(rng.normal(size=(n, 2)), 2.0, axis=0, mode="nearest")
     out[:, :2] += 0.5 * jitter * np.sqrt(2 * np.sqrt(np.pi) * 2.0)
     return out
-
-
-def errors(lines: list[np.ndarray], curves: list[np.ndarray]) -> np.ndarray:
-    """Depth of all points minus that of the nearest point of their true line."""
-    out = []
-    for line, curve in zip(lines, curves, strict=True):
-        at, k = np.linspace(0, len(curve) - 1, len(curve) * 8), np.arange(len(curve))
-        dense = np.column_stack([np.interp(at, k, curve[:, j]) for j in range(3)])
-        out.append(line[:, 2] - dense[cKDTree(dense[:, :2]).query(line[:, :2])[1], 2])
-    return np.concatenate(out)
-
-
-def rms(values: np.ndarray) -> float:
-    return float(np.sqrt(np.mean(np.square(values)))) if values.size else float("nan")
-
-
-def row(index: int, shape: tuple[int, int]) -> str:
-    """Fit one scene and describe it."""
-    angle, noise, kind = (4, 8, 6, 12, 5, 10)[index % 6], index % 4, KINDS[index % 6]
-    scene = stereo_scene(3000 + index, angle, noise, kind, shape)
-    curves = [part for curve in scene.curves for part in pieces(curve, shape)]
-    rng, theta = np.random.default_rng(index), incidence_pair(angle)
-    start = [rough(curve, rng) for curve in curves]
-    begin = time.process_time()
-    fit = fit_curves(scene.images, theta, start)
-    seconds = time.process_time() - begin
-    dose = NOISE_LEVELS[noise][0]
-    bound = expected_sigma(fit.lines, theta, dose**-0.5, shape, width=1.7, wander=fit.wander)
-    error, sigma = errors(fit.lines, curves), np.concatenate(fit.sigma)
-    clear = ~(np.concatenate(fit.aligned) | np.concatenate(fit.crossing))
-    hit = np.abs(error) < 2 * sigma
-    flagged = f"{rms(error[~clear]):9.2f} {hit[~clear].mean() if (~clear).any() else np.nan:6.2f}"
-    return (
-        f"{index:3d} {kind:12s} {angle:5d} {noise:5d} {len(curves):5d} "
-        f"{rms(errors(start, curves)):6.2f} | {np.median(np.abs(error[clear])):7.2f} "
-        f"{rms(error[clear]):6.2f} {rms(sigma[clear]):6.2f} {hit[clear].mean():6.2f} "
-        f"{rms(np.concatenate(bound)[clear]):7.2f} | {flagged} | {np.median(fit.chi2):6.2f} "
-        f"{seconds:5.1f}"
-    )
 
 
 def band_scene(lines: int = 40, side: int = 128):
@@ -148,42 +83,5 @@ def memory() -> str:
     return f"memory of the 16 views: {peak_gigabytes():.2f} GB at most, {before:.2f} GB before"
 
 
-def band() -> str:
-    """40 lines in 16 views: seconds."""
-    views, theta, start, _, curves = band_scene()
-    begin = time.process_time()
-    fit = fit_curves(views, theta, start)
-    seconds = time.process_time() - begin
-    error, sigma = errors(fit.lines, curves), np.concatenate(fit.sigma)
-    clear = ~(np.concatenate(fit.aligned) | np.concatenate(fit.crossing))
-    return (
-        f"{len(curves)} lines, 16 views: {seconds:.1f} s; rms {rms(error[clear]):.2f} px (all "
-        f"{rms(error):.2f}), sigma {rms(sigma[clear]):.2f}, within 2 sigma "
-        f"{(np.abs(error) < 2 * sigma)[clear].mean():.2f}"
-    )
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--scenes", type=int, nargs="*", default=list(range(12)))
-    parser.add_argument("--side", type=int, default=128, help="height and width of a scene, px")
-    parser.add_argument("--band", action="store_true", help="40 lines in 16 views")
-    parser.add_argument("--pair", action="store_true", help="one scene of 512 x 512")
-    parser.add_argument("--memory", action="store_true", help="only the memory of 16 views")
-    options = parser.parse_args()
-    if options.memory:
-        print(memory())
-        return
-    # The first call compiles for seconds; it is no part of a time.
-    row(1, (64, 64))
-    print(HEADER)
-    for index in options.scenes:
-        print(row(index, (options.side, options.side)), flush=True)
-    if options.pair:
-        print(row(1, (512, 512)))
-    if options.band:
-        print(band())
-
-
 if __name__ == "__main__":
-    main()
+    print(memory())

@@ -284,7 +284,7 @@ def speed() -> str:
         start = time.process_time()
         refine_lines(*given)
         out.append(f"{text}: {time.process_time() - start:.1f} s of one core")
-    command = [sys.executable, "-m", "benchmarks.lines.drawn_scenes", "--memory"]
+    command = [sys.executable, "-m", "benchmarks.lines.drawn_scenes"]
     out.append(subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip())
     return "\n".join([*out, large_scan()])
 

@@ -2,13 +2,12 @@
 
     python -m benchmarks lines junctions [--foils 10] [--first 2000] [--folder FOLDER] [--fit]
 
-The foils are those of the study "reflections". Each gives three networks of one reflection and a
-joined one. A junction is true if three simulated lines meet within 16 nm of it in the image.
+Each foil gives three networks of one reflection. A junction is true if three simulated lines meet
+within 16 nm of it in the image.
 """
 
 import argparse
 import warnings
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -19,11 +18,10 @@ from scipy.spatial import cKDTree
 from scipy.special import expit
 
 from benchmarks.lines.reflection_scenes import kept, simulated
-from benchmarks.lines.reflections import JUNCTION_NM
-from hyperspy_stereo.crystal import combine_reflections
 from hyperspy_stereo.crystallography.structure.junctions import WEIGHTS
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 
+JUNCTION_NM = 16.0
 EDGES = (0.0, 0.2, 0.5, 0.8, 1.0)
 # The depths enter as a log likelihood ratio, whose weight is 1 if their errors are right.
 PRIOR_WEIGHTS, PRIOR_SIGMA = np.array([0.0, 1.0, 0.0]), np.array([10, 0.3, 3])
@@ -81,9 +79,6 @@ def main():
             )
             for network, lines in zip(scene.networks, scene.lines_of_each, strict=True):
                 rows += labelled_junctions(network, lines)
-            with suppress(ValueError):  # the networks could not be registered
-                joined = combine_reflections(scene.networks, scene.foils).network
-                rows += labelled_junctions(joined, scene.lines)
     print_table(np.array(rows))
     if options.fit:
         print("weights:", fitted_weights(np.array(rows)).round(2).tolist())

@@ -82,7 +82,12 @@ def simulated(seed, as_scans):
         if as_scans:
             microscope = Microscope(dose=30_000.0, pixel_size=4.0, focus_depth=-60.0)
             scan, _ = simulate_4dstem(
-                tilted, microscope, detector_shape=(32, 32), slice_thickness=4.0, beams="many"
+                tilted,
+                microscope,
+                detector_shape=(32, 32),
+                slice_thickness=4.0,
+                beams="many",
+                converged=False,
             )
             networks.append(scan.reconstruct(defocus_sign=1))
         else:

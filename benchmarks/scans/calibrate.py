@@ -35,8 +35,8 @@ from hyperspy_stereo.engines.light_field.calibration import Calibration, calibra
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.refinement.calibration import order_features, vector_features
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.neural.weights import file_of, read_info
 from hyperspy_stereo.signals.steps import core_networks, refining
+from hyperspy_stereo.weights.weight_files import file_of, read_info
 
 HALVES = "development", "development-alloys", "clean"
 PARTS = "stretch", "tracing", "refinement", "series"

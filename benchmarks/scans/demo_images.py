@@ -22,7 +22,7 @@ SEED = 4  # of a foil with clear lines and a junction; it is an easy one
 def write_demo_images(folder: Path) -> None:
     """Write the images, the table of notes and the true lines, and print the other notes."""
     images, notes, truth = simulate_image_trial(
-        "Ni", thickness=100, step=4, density=1.3e14, scan_shape=(56, 56), seed=SEED
+        "Ni", thickness=100, step=4, density=1.3e14, scan_shape=(56, 56), seed=SEED, converged=False
     )
     folder.mkdir(exist_ok=True)
     alphas, betas = np.transpose(notes["holder_angles"])

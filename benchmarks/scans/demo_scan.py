@@ -42,6 +42,7 @@ def simulate() -> ScanStack:
         descan=np.zeros((2, 2)),
         slice_thickness=4.0,
         beams="many",
+        converged=False,
     )
 
 

@@ -47,7 +47,7 @@ def print_strength() -> None:
             microscope = Microscope.noiseless(
                 convergence_angle=42, pixel_size=step, focus_depth=focus, source_size=source
             )
-            scan, _ = simulate_4dstem(foil, microscope, coherent=True, **settings)
+            scan, _ = simulate_4dstem(foil, microscope, coherent=True, converged=False, **settings)
             values = scan.data[0][:, is_inside]
             contrast = np.sqrt(values.var(axis=0).mean()) / values.mean()
             table.loc[f"source of {source:g} nm", focus] = 100 * contrast

@@ -48,11 +48,13 @@ from benchmarks.scans.proving_ground import FOLDER
 from benchmarks.scans.refinement import crystal_name
 from benchmarks.scans.series import read_truth, time_series, write_timed_scans
 from benchmarks.scans.series_scores import (
+    describe_sets,
     describe_verdicts,
     junction_verdicts,
     score_row,
     scores_of_refusal,
     series_scores,
+    set_verdicts,
     vector_verdicts,
 )
 from benchmarks.sizes import peak_gigabytes
@@ -128,6 +130,7 @@ def reconstruct_once(images: list, given: dict, file: Path) -> DislocationNetwor
 def accuracy(areas: list[Area], fits: Path) -> None:
     """Print a row for each area, their means, and whether the results know their own quality."""
     by_group, vectors, junctions, verdicts, thickness = defaultdict(list), [], [], [], []
+    sets = []
     for name, groups, load in areas:
         images, given, truths = load()
         truths = truths[:3]
@@ -145,6 +148,7 @@ def accuracy(areas: list[Area], fits: Path) -> None:
             network.save(fits / f"{name}.npz")
             scores, record = series_scores(network, truths), network.metadata.Stereo.Series
             vectors += list(vector_verdicts(network, truths))
+            sets.append(set_verdicts(network, truths))
             junctions += list(junction_verdicts(network, truths))
             prediction = network.series.prediction
             has_warning = any(doubt_of(text) not in OF_NOTES for text in warnings_of(network))
@@ -162,6 +166,7 @@ def accuracy(areas: list[Area], fits: Path) -> None:
     for group in sorted(by_group, key="all".__eq__):
         print(score_row(f"{group}, {len(by_group[group])}", by_group[group]))
     print(describe_verdicts("b", vectors))
+    print(describe_sets(sets))
     print(describe_verdicts("junctions", junctions))
     print(f"the thickness errs by {np.median(np.abs(thickness)):.0%} in the median")
     good = [passed for depth, passed, _ in verdicts if depth >= GOOD_DEPTH]

@@ -14,7 +14,7 @@ stray   fraction of the reported length that is beside every true line
 loops   fraction of the visible loops of 8 to 25 nm that a closed line finds, at their depth
 2sig    fraction of the points near a true line that are within two sigma of it
 nm      their median error of depth
-est.    what the result itself estimates for `depth`
+est.    what the result itself estimates for `depth`, if it does
 all     fraction of the scans whose interval for the density of all lines contains the true one
 width   its upper over its lower end; the crystal and g are given for both
 warns   fraction of the results that warn of being poor
@@ -45,7 +45,8 @@ from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.records.doubts import Doubt
+from hyperspy_stereo.records.warning_classes import doubts_of
 
 POOR = 0.5  # of `depth`; such a result must warn
 JUNCTION_COUNTS = ["junctions", "true", "expected"]
@@ -59,8 +60,8 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
         lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"], weights=weights)
     except ValueError:  # a refusal has found nothing, and says why
         return line_scores(None, truth) | {"est.": np.nan, "warns": 1.0}
-    estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall", default=np.nan)
-    is_told = any("is estimated to" in text or "no lines" in text for text in warnings_of(lines))
+    estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall") or np.nan
+    is_told = Doubt.POORLY_TRACED in doubts_of(lines) or lines.n_lines == 0
     scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
     scores |= lengths_by_kind(lines, truth)
     return scores | _density_scores(lines, truth) | junction_counts(lines, truth)
@@ -89,8 +90,8 @@ def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) 
     is_poor, error = table["depth"] < POOR, table["est."] - table["depth"]
     print(
         f"Of {is_poor.sum()} results below {POOR}, {table['warns'][is_poor].sum():.0f} warn; of "
-        f"the {(~is_poor).sum()} others, {table['warns'][~is_poor].sum():.0f}. The estimate "
-        f"errs by {np.sqrt((error**2).mean()):.2f} (rms). "
+        f"the {(~is_poor).sum()} others, {table['warns'][~is_poor].sum():.0f}. An estimate is "
+        f"given for {error.count()} of {len(error)}, and errs by up to {error.abs().max():.2f}. "
         f"The median width is {table['width'].median():.1f}.\n"
         f"Of {junctions['junctions']:.0f} junctions, {junctions['true']:.0f} are true; "
         f"their probabilities sum to {junctions['expected']:.0f}.",

@@ -29,7 +29,7 @@ def true_thickness(truth: dict) -> float:
     return float((bottom - top)[bottom > top].mean())
 
 
-def claims_of(network: DislocationNetwork, truths: list[dict], scores: dict) -> dict[str, float]:
+def claims_of(network: DislocationNetwork, truths: list[dict]) -> dict[str, float]:
     """Return the errors of what one network states."""
     thickness, sigma = measured_thickness(network)
     true_nm, true_density = true_thickness(truths[0]), scoring.true_density(truths)
@@ -47,8 +47,6 @@ def claims_of(network: DislocationNetwork, truths: list[dict], scores: dict) -> 
         "interval": high / density,
         "one_sigma": np.mean(in_sigmas < 1),
         "two_sigma": np.mean(in_sigmas < 2),
-        "recall": record.estimated_recall - scores["depth"],
-        "precision": record.estimated_precision - scores["right"],
     }
 
 
@@ -77,8 +75,9 @@ def print_claims(areas: list[tuple[DislocationNetwork, list[dict], dict]]) -> No
         )
     for name, judge in VERDICTS.items():
         print(scoring.describe_verdicts(name, np.vstack([judge(*area[:2]) for area in areas])))
+    print(scoring.describe_sets([scoring.set_verdicts(*area[:2]) for area in areas]))
 
-    table = pd.DataFrame([claims_of(*area) for area in areas])
+    table = pd.DataFrame([claims_of(*area[:2]) for area in areas])
     for name in ("thickness", "density"):
         errors = 100 * table[name]
         print(
@@ -91,8 +90,6 @@ def print_claims(areas: list[tuple[DislocationNetwork, list[dict], dict]]) -> No
         name = "with" if has_texture else "without"
         print(f"thickness {name} texture: median error {errors.median():.1f} % in {len(errors)}")
     print(f"one sigma covers {table.one_sigma.mean():.2f}, and two {table.two_sigma.mean():.2f}")
-    recall, precision = table[["recall", "precision"]].abs().mean()
-    print(f"the estimates of depth and right err by {recall:.2f} and {precision:.2f} in the mean")
     is_open, is_wrong = np.vstack([end_verdicts(*area[:2]) for area in areas]).T
     print(
         f"open places: {is_open[is_wrong].sum()} of {is_wrong.sum()} wrong ends, and "

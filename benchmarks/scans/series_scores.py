@@ -37,6 +37,7 @@ from hyperspy_stereo.crystallography.structure.nodes import Skeleton, find_skele
 from hyperspy_stereo.crystallography.structure.shapes import MIN_LISTED_PROBABILITY
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
+from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
 
 FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
 COUNTS = (
@@ -146,6 +147,22 @@ def vector_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarr
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
     probability = network.series.probability[firsts]
     return np.column_stack([probability.max(axis=1), probability.argmax(axis=1) == true])[counts]
+
+
+def set_verdicts(network: DislocationNetwork, truths: list[dict]) -> list[bool]:
+    """Return whether each set of several vectors contains the true one, for the true lines."""
+    true, counts = true_candidates(network, truths)
+    return [
+        match_up_to_sign(answer.vectors, network.series.candidates[[number]]).any()
+        for answer, number, is_counted in zip(list_answers(network), true, counts, strict=True)
+        if is_counted and number >= 0 and len(answer.vectors) > 1
+    ]
+
+
+def describe_sets(by_area: list[list[bool]]) -> str:
+    """Return how many of the `set_verdicts` of some areas are right."""
+    verdicts = np.concatenate(by_area)
+    return f"sets of undecided true lines: right {verdicts.mean():.2f} of {len(verdicts)}"
 
 
 def rival_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:

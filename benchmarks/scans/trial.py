@@ -1,4 +1,4 @@
-"""Fit the limits of `engines/matching/trial.py`, from which segments go to the matcher.
+"""Fit the limits of `lines/matching/trial.py`, from which segments go to the matcher.
 
     python -m benchmarks scans trial [--scenes N] [--drawn N] [--each]
 
@@ -25,8 +25,8 @@ from benchmarks.scans.few_views import calibrated_scans
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import KINDS, scan_paths
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
-from hyperspy_stereo.engines.matching import trial
 from hyperspy_stereo.engines.multiview.polylines import resample
+from hyperspy_stereo.lines.matching import trial
 
 N_DRAWN = 20
 DRAWN_THICKNESSES_NM = 60.0, 100.0, 150.0, 220.0, 300.0  # which take turns, as four doses do

@@ -5,8 +5,8 @@
 
 The same foils are recorded under each aperture, with 0.5 to 1.4 mm of spherical aberration and 12
 to 30 nm of astigmatism. Their rotation is given, as by ``calibrate_like()``: at 10 mrad, only a
-defocus of about 500 nm would show it. `depth`, `right` and `est.` are those of the study
-light-field, `flat` is that of few-views, and `rms` the error of the estimate.
+defocus of about 500 nm would show it. `depth` and `right` are those of the study
+light-field, and `flat` is that of few-views.
 
 With --fit, the estimates' corrections for the aberration are fitted on the development half, and
 written beside the weights.
@@ -28,8 +28,8 @@ from benchmarks.scans.proving_ground import UNCORRECTED_MRAD, load_scan, scan_pa
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.engines.light_field import reconstruction
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.neural.weights import file_of, read_info
 from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, KIND
+from hyperspy_stereo.weights.weight_files import file_of, read_info
 
 
 def reconstruct(path: Path) -> tuple[DislocationNetwork | None, dict]:
@@ -44,20 +44,16 @@ def reconstruct(path: Path) -> tuple[DislocationNetwork | None, dict]:
 
 
 def print_scores(n_scans: int | None) -> None:
-    """Print a row for each aperture, and the error of all estimates."""
-    errors = []
+    """Print a row for each aperture."""
     for mrad in UNCORRECTED_MRAD:
         paths = scan_paths(f"frozen-uncorrected-{mrad}", n_scans=n_scans)
         rows = pd.DataFrame([score(*reconstruct(path)) for path in paths])
-        errors.append(rows["est."] - rows.depth)
         print(
-            f"{mrad} mrad: foils {len(rows)}, without lines {errors[-1].isna().sum()}, "
+            f"{mrad} mrad: foils {len(rows)}, without lines {rows.right.isna().sum()}, "
             f"depth {rows.depth.mean():.2f}, worst {rows.depth.min():.2f}, "
-            f"flat {rows.flat.mean():.2f}, right {rows.right.mean():.2f}, "
-            f"est. {rows['est.'].mean():.2f}, rms {np.sqrt((errors[-1] ** 2).mean()):.2f}",
+            f"flat {rows.flat.mean():.2f}, right {rows.right.mean():.2f}",
             flush=True,
         )
-    print(f"all: rms {np.sqrt((pd.concat(errors) ** 2).mean()):.2f}")
 
 
 def fit_estimates() -> None:

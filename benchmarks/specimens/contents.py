@@ -13,6 +13,8 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from benchmarks.fields.ground import VOLTAGE_KV, Mounting, Plan, draw_empty_foil, trim_lines
+from benchmarks.fields.slip_field import PATCH_NM, fill_with_slip
+from benchmarks.specimens.ion_milling import Curtains, with_ion_damage
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.image.modes import is_scanned
 from hyperspy_stereo.simulation import Dislocation, Microscope
@@ -23,10 +25,8 @@ from hyperspy_stereo.simulation.specimens import microstructure
 from hyperspy_stereo.simulation.specimens.arrangements import tangle, threading_lines
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.simulation.specimens.double_tilt import Setting
-from hyperspy_stereo.simulation.specimens.ion_milling import Curtains, with_ion_damage
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil
-from hyperspy_stereo.simulation.specimens.slip_field import PATCH_NM, fill_with_slip
 
 # The mean diameter of a population lies in the first range, and all diameters in the second; nm.
 LOOP_DIAMETERS = (14.0, 42.0), (7.0, 110.0)

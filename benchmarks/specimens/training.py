@@ -29,9 +29,9 @@ from benchmarks.specimens.painted_examples import (
 from benchmarks.specimens.simulated_examples import simulate_examples
 from hyperspy_stereo.lines.detection import features
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.neural.weights import FOLDER as SHIPPED
-from hyperspy_stereo.neural.weights import load_weights, save_weights
 from hyperspy_stereo.training.muon import Muon
+from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
+from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 
 START = "detector-lines-2"
 TARGET = SHIPPED / "specimens" / f"{features.WEIGHTS}.safetensors"

@@ -80,15 +80,10 @@ def counts_by_cross_section(
     places = table[["x", "y"]].to_numpy()
     for rows in table.groupby("frame").indices.values():
         chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
-    if curve is None and (chance.argmax(axis=1) == MOST).any():
-        raise UncalibratedError(f"Some columns seem to have over {MOST} atoms", HOW_TO_NORMALISE)
-    if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
-        warnings.warn(
-            f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
-            "the curve: their counts are too low. Is the image normalised correctly?",
-            CalibrationWarning,
-            stacklevel=3,
-        )
+    most = chance.shape[1] - 1
+    if (chance.argmax(axis=1) == most).any():
+        lack = f"Some columns seem to have {most} atoms or more, the end of the curve"
+        raise UncalibratedError(lack, HOW_TO_NORMALISE if curve is None else "a longer curve=")
     return summarise_counts(chance, crystal)
 
 

@@ -18,11 +18,11 @@ from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.lattice import Lattice, find_lattice
 from hyperspy_stereo.columns.neural_input import CLEAREST, PIXEL, network_input
 from hyperspy_stereo.image.peaks import find_peaks
-from hyperspy_stereo.image.tiles import in_tiles, resized
-from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.neural.tiles import in_tiles, resized
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
 )
+from hyperspy_stereo.weights.weight_files import file_of, load_weights, restore, stamp_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.neural.unet import ResidualUNet

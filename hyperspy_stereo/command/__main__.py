@@ -21,9 +21,9 @@ from hyperspy_stereo.command.draft import write_draft
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
-from hyperspy_stereo.command.parsing import StrictParser
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
 from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.parsing import StrictParser
 from hyperspy_stereo.runtime.progress import seldom_collecting_garbage
 from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
 
@@ -113,7 +113,7 @@ def _single(options: argparse.Namespace) -> int:
     texts = {name: text for name, text in given.items() if text}
     with _seldom_collecting_garbage():
         if options.command == "demo":
-            import hyperspy_stereo.demo as demo
+            import hyperspy_stereo.command.demo as demo
 
             demos = {
                 "field": demo.run_field_demo,

@@ -147,7 +147,7 @@ class Job:
 
     def check_for_refining(self, scan: Diffraction4DStereo) -> None:
         """Give a scan the job's beam energy; refuse it if its lines could not be refined."""
-        from hyperspy_stereo.geometry.pixel_size import METRES
+        from hyperspy_stereo.runtime.units import METRES
         from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 
         if self.beam_energy is not None:
@@ -325,7 +325,7 @@ def _foil(job: Job) -> FoilOrientation | None:
 
 def _line_limits(job: Job, units: object) -> dict[str, Any]:
     """Return the arguments of ``reconstruct`` that a job gives, with lengths in `units`."""
-    from hyperspy_stereo.geometry.pixel_size import METRES
+    from hyperspy_stereo.runtime.units import METRES
 
     limits = {} if job.min_confidence is None else {"min_confidence": job.min_confidence}
     for name, length in (("min_length", job.min_length), ("foil_thickness", job.thickness)):

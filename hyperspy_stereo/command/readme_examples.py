@@ -16,10 +16,10 @@ from hyperspy_stereo.command.console import (
     print_warning,
     spell_out_missing_characters,
 )
+from hyperspy_stereo.command.demo import draw_field_beside_truth
 from hyperspy_stereo.command.outputs import save_figure
-from hyperspy_stereo.command.parsing import StrictParser
-from hyperspy_stereo.demo import draw_field_beside_truth
 from hyperspy_stereo.files import kinds
+from hyperspy_stereo.runtime.parsing import StrictParser
 from hyperspy_stereo.runtime.progress import is_live, running_clock, seldom_collecting_garbage
 
 if TYPE_CHECKING:

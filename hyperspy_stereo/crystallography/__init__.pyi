@@ -1,4 +1,3 @@
-import hyperspy_stereo.series.pairs.result
 import hyperspy_stereo.signals.results.topology_score
 
 from .evidence_table.classes import tabulate_classes as tabulate_classes
@@ -16,5 +15,4 @@ from .structure.shapes import line_table as line_table
 from .structure.tables import contrast_table as contrast_table
 from .structure.tables import open_places as open_places
 
-combine_reflections = hyperspy_stereo.series.pairs.result.combine_reflections
 score_topology = hyperspy_stereo.signals.results.topology_score.score_topology

@@ -42,7 +42,7 @@ def burgers_candidates(
 ) -> pd.DataFrame:
     """List the Burgers vectors that each line may have, and name one where no other is left.
 
-    This is the evidence and the rule of ``combine_reflections``, for one reflection: a visible
+    This is the evidence of one reflection: a visible
     line has, except for the faint contrast of edges, a b with g·b other than 0; most lines lie in
     a glide plane of their b; and long vectors are rare. The list holds the likeliest vectors, which
     together have a probability of 95 %. One g seldom leaves a single one, as glide planes hold

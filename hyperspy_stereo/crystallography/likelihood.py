@@ -1,6 +1,6 @@
 """Sources of evidence: how well each Burgers vector explains the images and shape of a line.
 
-The constants were chosen on simulated foils of `benchmarks.lines.reflections`.
+The constants were chosen on the simulated foils of `benchmarks.lines.reflection_scenes`.
 """
 
 from __future__ import annotations

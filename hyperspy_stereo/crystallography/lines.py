@@ -9,7 +9,6 @@ from math import gcd
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
@@ -17,13 +16,11 @@ from hyperspy_stereo.crystal.symmetry import dot
 from hyperspy_stereo.geometry.line_fit import LineFit, PlaneFit, fit_line, fit_plane
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.runtime.superseded import warn_superseded
 
 if TYPE_CHECKING:
     import pandas as pd
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
-    from hyperspy_stereo.crystallography.evidence import BurgersEvidence
     from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 
@@ -258,20 +255,6 @@ class CrystalLines:
             known = (self.burgers_candidates().left == 1).any()
             colour = "burgers" if known else "depth"
         return self.network.plot(colour, crystal=self, **kwargs)
-
-    def burgers_evidence(
-        self, line: int, views: ArrayLike, s: float, **options: Any
-    ) -> BurgersEvidence:
-        """Which ``|g.b|`` explains an isolated line's images: `evidence.line_evidence`.
-
-        Superseded by ``Diffraction4DStereo.refine`` and ``reconstruct_series``.
-        """
-        from hyperspy_stereo.crystallography.evidence import line_evidence
-
-        warn_superseded(
-            "burgers_evidence()", "Diffraction4DStereo.refine() and reconstruct_series()"
-        )
-        return line_evidence(self, line, views, s, **options)
 
     def plot_stereogram(self, ax: Any = None, **kwargs: Any) -> Any:
         """Draw the directions of the lines on a stereogram; see `plotting.plot_stereogram`."""

@@ -158,7 +158,9 @@ def _simulate_series_scan(name: str) -> ScanStack:
     orientation = FoilOrientation("Ni", beam, g, azimuth=np.degrees(np.arctan2(g_y, g_x)))
     tilted = tilted_specimen(foil, orientation, s=0.01, shift=shift)
     microscope = Microscope(convergence_angle=55, dose=30_000, pixel_size=4, focus_depth=-90)
-    return scan_stack(tilted, microscope, None, (36, 36), slice_thickness=4, beams="many")
+    return scan_stack(
+        tilted, microscope, None, (36, 36), slice_thickness=4, beams="many", converged=False
+    )
 
 
 def cache_folder() -> Path:

@@ -35,6 +35,7 @@ from hyperspy_stereo.simulation.imaging.bright_field import (
 )
 from hyperspy_stereo.simulation.imaging.micrograph import TEM_CONVERGENCE_MRAD, simulate_micrograph
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
+from hyperspy_stereo.simulation.sampling import COARSE, CONVERGED
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from hyperspy_stereo.simulation.specimens.deformed import BODY_CENTRED_GROUP, deformed_foil
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, Setting, mount_crystal
@@ -68,6 +69,7 @@ def simulate_image_trial(
     density: float = 2e14,
     scan_shape: tuple[int, int] = (72, 72),
     seed: int = 0,
+    converged: bool = True,
     show_progressbar: bool | None = None,
 ) -> tuple[list[Signal2D], dict[str, Any], TrueFoil]:
     """Simulate the images of a deformed foil, to try a tilt series before you record it.
@@ -101,6 +103,8 @@ def simulate_image_trial(
         Rows and columns of each image. The time grows with their product.
     seed : int
         Seed of the foil, of its mounting and of the noise.
+    converged : bool, default True
+        False follows fewer beams and incidences: it is faster, and has wrong fine contrast.
     show_progressbar : bool, optional
 
     Returns
@@ -149,6 +153,8 @@ def simulate_image_trial(
     sources = None if is_ray_traced else StrainSources.of_foil(foil)
     subdivision = 1 if step <= MAX_COLUMN_SPACING_NM else 2
 
+    sampling = CONVERGED if converged else COARSE
+
     images, mounted = [], []
     names = [f"Image {number + 1}" for number in range(len(settings))]
     with stages(names, "Simulated", wanted(show_progressbar)) as job:
@@ -157,10 +163,12 @@ def simulate_image_trial(
             shift = MAX_SHIFT_FRACTION * rng.uniform(-1, 1, 2) * field
             mounted.append(remount_foil(foil, orientation, excitation_error, shift, field))
             if sources is None:
-                bare = simulate_bright_field(mounted[-1], microscope, convergence_angle, shape)
+                bare = simulate_bright_field(
+                    mounted[-1], microscope, convergence_angle, shape, sampling
+                )
             else:
                 bare = simulate_micrograph(
-                    mounted[-1], sources, microscope, mode, shape, subdivision
+                    mounted[-1], sources, microscope, mode, shape, subdivision, sampling=sampling
                 )
             counts, _ = record_bright_field(rng, bare, mounted[-1], texture, microscope)
             title = f"simulated {lattice.name} foil, g = {orientation.g}"

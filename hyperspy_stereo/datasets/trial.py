@@ -17,6 +17,7 @@ from hyperspy_stereo.signals.checks import wanted
 from hyperspy_stereo.simulation.checks import bounded, is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.recording import record_foil
+from hyperspy_stereo.simulation.sampling import COARSE, CONVERGED
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil, usual_orientation
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
@@ -43,6 +44,7 @@ def simulate_trial(
     density: float = 2e14,
     scan_shape: tuple[int, int] = (72, 72),
     seed: int = 0,
+    converged: bool = True,
     show_progressbar: bool | None = None,
 ) -> tuple[Diffraction4DStereo, TrueFoil]:
     """Simulate a scan of a deformed foil, to try your settings before you book the microscope.
@@ -75,6 +77,8 @@ def simulate_trial(
         Rows and columns of the scan. The time grows with their product.
     seed : int
         Seed of the foil, of its reflection and of the noise.
+    converged : bool, default True
+        False is much faster, and has wrong fine contrast.
     show_progressbar : bool, optional
 
     Returns
@@ -113,7 +117,13 @@ def simulate_trial(
     foil = deformed_foil(rng, material, size, thickness, beam_energy, 0.0, per_nm2, FOIL_TILT_DEG)
     foil = replace(foil, dirt=DIRT, roughness=ROUGHNESS_NM, is_relaxed=True, seed=seed)
     recording = record_foil(
-        rng, foil, microscope, (rows, columns), np.eye(2), show_progressbar=wanted(show_progressbar)
+        rng,
+        foil,
+        microscope,
+        (rows, columns),
+        np.eye(2),
+        show_progressbar=wanted(show_progressbar),
+        sampling=CONVERGED if converged else COARSE,
     )
 
     title = f"simulated {material.crystal.name} foil, g = {material.g}"

@@ -26,8 +26,8 @@ from hyperspy_stereo.files.recording import (
     stated_shape,
     whole_rows,
 )
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.units import METRES, length_name
 
 MASTER_FILE = "master file of a Dectris camera"
 DATA_FILE_ENDING = re.compile(r"_data_\d{6}$")

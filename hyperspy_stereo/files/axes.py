@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from hyperspy_stereo.geometry.pixel_size import (
+from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.units import (
     MAX_PIXEL_NM,
     METRES,
     MICROMETRE,
     known_pixel_size,
     length_name,
 )
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis

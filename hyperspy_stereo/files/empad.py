@@ -24,8 +24,8 @@ from hyperspy_stereo.files.recording import (
     stated_shape,
     whole_rows,
 )
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, RecordedWarning
+from hyperspy_stereo.runtime.units import METRES
 
 SIDE_PX = 128
 FRAME = np.dtype([("data", "<f4", (SIDE_PX, SIDE_PX)), ("footer", "<f4", (2, SIDE_PX))])

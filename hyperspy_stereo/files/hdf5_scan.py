@@ -14,8 +14,8 @@ from hyperspy_stereo.files import hdf5
 from hyperspy_stereo.files.hdf5 import value_of
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.recording import Recording, positive_number
-from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.units import length_name
 
 # Not plain "voltage" or "energy", which may be a sensor's bias or an energy loss.
 VOLTAGE_NAMES = ("beam_energy", "accelerating_voltage", "acceleration_voltage", "high_tension")

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.geometry.points import as_number
+from hyperspy_stereo.runtime.units import METRES, length_name
 
 if TYPE_CHECKING:
     from pint import Quantity

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
+import shapely
 
 MIN_AREA_PX = 1.0
-MIN_CROSSING = 1e-6  # px⁴; a smaller product of two sides is rounding at a shared corner
 MAX_RIM_POSITION = 0.95  # along a semi-axis; nearer to its end, a point does not tell the width
 N_ELLIPSE_POINTS = 65
 
@@ -13,7 +13,7 @@ N_ELLIPSE_POINTS = 65
 def fill_polygon(vertices: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
     """Return which pixels have their centre in a polygon, whose vertices (n, 2) are x and y.
 
-    scikit-image tests each pixel by itself, which takes seconds on the frame of a camera.
+    Libraries test each pixel by itself, which takes too long for a click on a camera's frame.
     """
     height, width = shape
     is_crossed = np.zeros((height, width + 1), bool)
@@ -32,18 +32,13 @@ def check_polygon(vertices: np.ndarray) -> np.ndarray:
         raise ValueError(
             f"A polygon needs three or more different vertices, and this one has {len(vertices)}."
         )
-    corners = vertices @ (1, 1j)
-    edges = np.roll(corners, -1) - corners
-    # On which side of each edge each corner lies; two edges cross if each parts the other's ends.
-    sides = (edges.conj()[:, None] * (corners - corners[:, None])).imag
-    is_parted = sides * np.roll(sides, -1, axis=1) < -MIN_CROSSING
-    if (is_parted & is_parted.T).any():
+    if shapely.MultiPoint(vertices).convex_hull.area < MIN_AREA_PX:
+        raise ValueError("This polygon has no area, as its vertices lie on one line.")
+    if not shapely.Polygon(vertices).is_valid:
         raise ValueError(
             "The outline of this polygon crosses itself, so nothing was changed. Give its vertices "
             "in their order around the area."
         )
-    if abs((corners.conj() * edges).imag.sum()) / 2 < MIN_AREA_PX:
-        raise ValueError("This polygon has no area, as its vertices lie on one line.")
     return vertices
 
 

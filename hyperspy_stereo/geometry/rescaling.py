@@ -11,9 +11,9 @@ import numpy as np
 
 from hyperspy_stereo.geometry import views
 from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
-from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.geometry.views import ViewGeometry, stereo_angle
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.runtime.units import METRES, length_name
 
 CALIBRATION = ("pixel_size", "units", "incidence", "geometry")
 
@@ -50,6 +50,11 @@ class Rescaling:
     def changes_angle(self) -> bool:
         """Whether the directions of the views differ."""
         return not np.array_equal(self.before.incidence, self.after.incidence)
+
+    @property
+    def angles(self) -> tuple[float, float]:
+        """The stereo angle before and after, degrees."""
+        return stereo_angle(self.before.incidence), stereo_angle(self.after.incidence)
 
     @property
     def lateral_nm(self) -> float:

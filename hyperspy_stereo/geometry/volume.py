@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
+from hyperspy_stereo.runtime.units import METRES, length_name
 
 
 @dataclass(frozen=True, eq=False)

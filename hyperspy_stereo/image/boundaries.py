@@ -18,7 +18,7 @@ from hyperspy_stereo.image.ridges import (
     flatten,
     thin_ridges,
 )
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 
 
 @dataclass(frozen=True)

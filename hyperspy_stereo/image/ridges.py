@@ -15,7 +15,7 @@ from scipy import fft
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.ground import high_pass
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 
 
 @dataclass(frozen=True)

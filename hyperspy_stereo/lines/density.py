@@ -12,15 +12,17 @@ from scipy.sparse.csgraph import connected_components
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import affine_scale
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.record.void_depths import MIN_THICKNESS_ERROR, has_void_depths
 from hyperspy_stereo.lines.series.chosen_area import is_in_chosen_area, list_outlines
 from hyperspy_stereo.lines.series.depthless import LENGTH_PER_PROJECTED, lacks_depth
+from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
@@ -40,6 +42,7 @@ class GapLimits:
 LIMITS = GapLimits()
 SIGMAS_OF_INTERVAL = 1.645  # on either side, for 90 %
 MISSED_INVISIBLE = 0.5  # of the lines with g.b = 0; a series of scans finds the others
+MAX_COUNTED_BEYOND = 0.1  # of the points in another grain, as an outline by hand leaves some
 MIN_VISIBLE_FRACTION = 0.3  # a reflection that hides the usual vectors says little of all lines
 
 
@@ -106,6 +109,8 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
         volume *= network.series.shared_fraction * SeriesMetadata(network).chosen_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
+    if counts_other_grain(network):
+        return np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (measured := measured_thickness(network)) is not None:
         error = measured[1]
@@ -114,7 +119,15 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
     if error is None:
         order = np.argsort(network.points[:, 2])
         error = np.hypot(*network.sigma[order[[0, -1]]])
+    if network.foil_thickness_error is None and has_void_depths(network):
+        error = max(error, MIN_THICKNESS_ERROR * thickness)
     return float(volume), float(error / thickness)
+
+
+def counts_other_grain(network: LineSet) -> bool:
+    """Return whether the counted volume includes a grain whose reflections are not known."""
+    is_beyond = (line_roles(network) == Role.OTHER_GRAIN)[network.line_index]
+    return bool(is_beyond.any() and counted_points(network)[is_beyond].mean() > MAX_COUNTED_BEYOND)
 
 
 def _density_with_errors(
@@ -127,6 +140,8 @@ def _density_with_errors(
     whole = continued_lines(network.lines, fitted_pixel_size(network))
     counted = point_lengths(network.points, network.line_index) * counted_points(network)
     has_parallax = stereo_entry(network, "Reconstruction", "has_parallax", default=True)
+    if network.match is not None and network.match.refuted is not None:
+        counted[network.match.refuted] = 0
     counted[lacks_depth(network) | (not has_parallax)] *= LENGTH_PER_PROJECTED
     if is_chosen is not None:
         counted *= is_chosen[network.line_index]

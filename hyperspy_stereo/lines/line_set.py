@@ -13,7 +13,6 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
     as_line_index,
     as_number,
@@ -39,6 +38,7 @@ from hyperspy_stereo.records.warning_classes import (
     warnings_of,
 )
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -10,7 +10,6 @@ import pandas as pd
 from scipy.spatial.distance import pdist
 
 from hyperspy_stereo.geometry.lengths import Length, as_length
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
 from hyperspy_stereo.lines.record.labels import labels_of
@@ -28,6 +27,7 @@ from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 from hyperspy_stereo.records.provenance import is_from_light_field
 from hyperspy_stereo.records.summaries import format_length, format_with_error
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet

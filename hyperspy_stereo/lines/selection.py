@@ -14,7 +14,6 @@ from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, require_depths
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.runtime.lazy import elsewhere
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -134,6 +133,3 @@ def tally_rejected(
         tally[row] = tally[row][0] - round(fraction * n_points), remaining
     tally[reason] = tally[reason][0] + n_points, tally[reason][1] + length
     return tally
-
-
-__getattr__ = elsewhere(__name__, selected_particles="hyperspy_stereo.particles.selection")

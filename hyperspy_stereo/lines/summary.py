@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
+    counts_other_grain,
     has_fitted_faces,
     has_fitted_thickness,
     has_measured_volume,
@@ -22,6 +23,7 @@ from hyperspy_stereo.lines.density import (
 )
 from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
+from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.answers import list_answers, list_classes
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths
@@ -73,6 +75,7 @@ if TYPE_CHECKING:
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
+ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
 U_NET_FACES = "as the U-Net sees the surfaces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 # What voids the depths, and with them all estimates of their accuracy.
@@ -82,6 +85,7 @@ DOUBTS_OF_DEPTHS = {
     Doubt.ROTATION_UNCERTAIN: "the rotation of the detector is uncertain",
     Doubt.ROTATION_CONTRADICTED: "the rotation of the detector does not fit the data",
     Doubt.TILT_CHECK_FAILED: "the check by tilting has failed",
+    Doubt.VIEWS_UNFIT: "the views do not fit the geometry that is assumed",
     Doubt.NEARLY_FLAT: "the depths may be hardly better than a constant depth",
 }
 FINDINGS = {
@@ -144,7 +148,9 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         ]
     else:
         figures += small_loops
-    if not shows_thickness(network):
+    if counts_other_grain(network):
+        figures.append(("density", ASK_FOR_GRAIN))
+    elif not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
     stereo = network.provenance.get("Stereo", {})
     estimates = stereo.get("Reconstruction", {})
@@ -154,22 +160,13 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         met = [text.format(findings[name]) for name, text in FINDINGS.items() if name in findings]
         figures.append(("also in the field of view", "; ".join(met)))
     is_as_traced = match is None and network.series is None and not stereo.get("edits")
-    if "estimated_recall" in estimates and is_as_traced:
+    if estimates.get("estimated_recall") and is_as_traced:
         figures += [
             (
                 "3D recall of visible lines (estimate)",
                 f"{100 * estimates['estimated_recall']:.0f} %",
             ),
             ("precision (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
-        ]
-    of_series = SeriesMetadata(network)
-    if of_series.estimated_recall is not None and not stereo.get("edits"):
-        figures += [
-            (
-                "3D recall (estimate)",
-                f"{100 * of_series.estimated_recall:.0f} %",
-            ),
-            ("precision (estimate)", f"{100 * of_series.estimated_precision:.0f} %"),
         ]
     figures += _doubt_figures(network, has_estimate=figures[-1][0].endswith("(estimate)"))
     if (agreement := agreement_of_halves(network)) is not None:
@@ -195,6 +192,8 @@ def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]
     flags = doubts_of(network)
     doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
     consequence = "; the estimates do not allow for that" if has_estimate else ""
+    if has_void_depths(network):
+        consequence = "; sigma is therefore at least a third of the thickness"
     return [("caution", ", and ".join(doubts) + consequence)] if doubts else []
 
 
@@ -216,6 +215,8 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
+    if counts_other_grain(network):
+        return [*figures, ("density", ASK_FOR_GRAIN)]
     if np.isnan(network.density):
         return [*figures, ("density", "needs a thickness: set_foil_thickness(...) first")]
     density = format_with_error(network.density, network.density_error, network.density_units)

@@ -58,19 +58,6 @@ def device_for_volumes(device: str | None) -> str:
     return checked_device(device)
 
 
-def check_3d_convolutions(network: torch.nn.Module, device: str) -> None:
-    """Refuse a device that cannot be trusted with the 3D convolutions of a network."""
-    import torch
-
-    has_3d_convolutions = any(isinstance(layer, torch.nn.Conv3d) for layer in network.modules())
-    if has_3d_convolutions and device.startswith("mps"):
-        raise ValueError(
-            f"device is {device!r}, on which PyTorch has computed 3D convolutions wrongly without "
-            "an error (its issue 141780), and these weights have some: leave out device for the "
-            "CPU, or weights for the default network."
-        )
-
-
 def checked_device(device: str | None) -> str:
     """The name of a device that torch has."""
     import torch

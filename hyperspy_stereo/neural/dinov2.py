@@ -10,8 +10,8 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import in_tiles
 from hyperspy_stereo.neural.device import full_precision, working_precision
+from hyperspy_stereo.neural.tiles import in_tiles
 from hyperspy_stereo.runtime.progress import running_clock
 
 MODEL = "facebook/dinov2-small"

@@ -8,7 +8,7 @@ from scipy.spatial import cKDTree
 from scipy.stats import beta, chi2
 
 from hyperspy_stereo.image.ground import flattened
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles import kernels
 from hyperspy_stereo.particles.detection import ground, texture
 from hyperspy_stereo.particles.detection.scale import learned_shape

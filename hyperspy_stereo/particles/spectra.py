@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 import numpy as np
 from scipy.special import gamma
 
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.records.warning_classes import AlignmentWarning
+from hyperspy_stereo.runtime.units import METRES, length_name
 
 # Times of one position in the metadata, which add up as the spectra do.
 TIMES = (

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.units import METRES
 
 UNKNOWN_ELEMENT = "X"
 SYMBOL = re.compile(r"[A-Z][a-z]{0,2}")

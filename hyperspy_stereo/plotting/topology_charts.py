@@ -19,8 +19,8 @@ from hyperspy_stereo.topology.verdict import Source, list_differences, name_kind
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.signals.results.topology import NetworkTopology, TopologyScore
     from hyperspy_stereo.topology.agreement import Agreement
+    from hyperspy_stereo.topology.results import NetworkTopology, TopologyScore
 
 
 #: Found, missed and false lines: distinct for any colour vision, and in grey.

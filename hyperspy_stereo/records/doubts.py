@@ -21,6 +21,8 @@ class Doubt(StrEnum):
     NEW_INDICES = auto()
     POORLY_TRACED = auto()
     NEARLY_FLAT = auto()
+    VIEWS_UNFIT = auto()
+    REFLECTION_CONTRADICTED = auto()
     LINES_REFUTED = auto()
     JOINS_CONTRADICTED = auto()
     VECTOR_CONTRADICTED = auto()

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.records.warning_classes import record_warnings, warnings_in
 
 if TYPE_CHECKING:
@@ -156,7 +155,7 @@ def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
             f"{after.units}"
         )
     if change.changes_angle:
-        old, new = stereo_angle(before.incidence), stereo_angle(after.incidence)
+        old, new = change.angles
         factors |= dict.fromkeys(ANGLES, new / old)
         changes.append(f"stereo angle from {old:.3g}° to {new:.3g}°")
         if "Disc" in record.get("Stereo", {}):  # the rim of the disc gave the views their angles

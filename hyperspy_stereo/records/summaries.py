@@ -8,7 +8,7 @@ from html import escape
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.runtime.units import METRES
 
 SUPERSCRIPTS = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
 CARD_STYLE = "display:flex;flex-wrap:wrap;gap:12px;align-items:flex-start"

@@ -15,6 +15,7 @@ from hyperspy_stereo.geometry.affine import (
     invert_affine,
     rotation_affine,
 )
+from hyperspy_stereo.geometry.overlap import common_rectangle
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.burnt_in import burnt_in
 from hyperspy_stereo.image.ridge_detector import STRICT, ridge_probability
@@ -36,7 +37,6 @@ from hyperspy_stereo.registration.similarity import (
     warp,
 )
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.scan.rectified import common_rectangle
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import compose_affine, rotation_affine
+from hyperspy_stereo.geometry.overlap import common_rectangle
 from hyperspy_stereo.geometry.views import as_incidence
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.burnt_in import burnt_in
@@ -32,7 +33,6 @@ from hyperspy_stereo.registration.pair import (
 )
 from hyperspy_stereo.registration.similarity import normalise
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.scan.rectified import common_rectangle
 
 
 @dataclass(frozen=True)

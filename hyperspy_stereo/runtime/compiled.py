@@ -13,6 +13,8 @@ from typing import Any
 
 import numba
 import numpy as np
+from numba.core import event
+from numba.core.registry import cpu_target
 from numba.extending import register_jitable
 
 from hyperspy_stereo.runtime.kernel_cache import guard_kernel
@@ -20,6 +22,25 @@ from hyperspy_stereo.runtime.kernel_cache import guard_kernel
 _PREFIX = "hyperspy_stereo."
 # Signs that the functions of a file can become a part of a kernel.
 _KERNEL_CODE = re.compile(rb"@compiled|from numba|import numba|contrast\.lanes")
+
+
+class _HelperSeparation(event.Listener):
+    """Lets each function compile its own helpers for floats, such as that of ``x ** 2``.
+
+    numba keeps a helper with the ``fastmath`` of whichever function has needed it first. So the
+    last bits of a kernel would depend on what was compiled before it, and on what was cached.
+    """
+
+    def on_start(self, _: event.Event) -> None:
+        helpers = cpu_target.target_context.cached_internal_func
+        for key, helper in list(helpers.items()):
+            if isinstance(helper.signature.return_type, numba.types.Float | numba.types.Complex):
+                del helpers[key]
+
+    on_end = on_start
+
+
+event.register("numba:compile", _HelperSeparation())
 
 
 def compiled(**options: Any) -> Callable[[Callable], Callable]:

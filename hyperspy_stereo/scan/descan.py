@@ -70,13 +70,11 @@ def moving_disc(
         shift = np.hypot(*np.subtract(own.centre, disc.centre))
         least, wider = max(1.0, 0.05 * disc.radius), abs(own.radius - disc.radius)
         if wider > max(least, 2 * own.edge_width) and own.visible == 1:
-            warnings.warn(
+            raise ValueError(
                 f"The disc has a radius of {own.radius:.1f} px in the scan but of "
-                f"{disc.radius:.1f} px in the vacuum pattern, which is used: if that has another "
-                f"camera length, all depths are wrong by {wider / own.radius:.0%}. Give a vacuum "
-                "pattern of the scan's own camera length, or none.",
-                CalibrationWarning,
-                stacklevel=4,
+                f"{disc.radius:.1f} px in the vacuum pattern, which would make all depths wrong by "
+                f"{wider / own.radius:.0%}. Give a vacuum pattern of the scan's own camera length, "
+                "or none."
             )
         if shift >= least >= wider:
             warnings.warn(

@@ -9,9 +9,9 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 

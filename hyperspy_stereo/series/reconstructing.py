@@ -16,6 +16,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.detection.detector import check_artefacts
+from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
@@ -270,6 +271,7 @@ def reconstruct_series(
             if category is not None:
                 warnings.warn(text, category, stacklevel=2)
     set_warnings(network, [text for text, _ in remarks.messages])
+    widen_void_depths(network)
     return network
 
 

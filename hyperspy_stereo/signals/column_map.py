@@ -24,12 +24,12 @@ from hyperspy_stereo.columns.multislice import Optics
 from hyperspy_stereo.columns.phase_contrast import wave_counts
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.columns.scattering import ScanSettings
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.records.provenance import record_of
 from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     WarningLog,
 )
+from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle, read_detector_angles

@@ -14,6 +14,7 @@ from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 from hyperspy_stereo.lines.detection.given_masks import read_line_mask
+from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.records.provenance import as_code, record_of, variable_name
 from hyperspy_stereo.records.warning_classes import (
     WarningLog,
@@ -47,12 +48,12 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from hyperspy_stereo.signals.results.projected import ProjectedLines
-    from hyperspy_stereo.signals.results.topology import (
+    from hyperspy_stereo.signals.steps.lines.measuring import Measurement
+    from hyperspy_stereo.topology.results import (
         ConditionRanking,
         NetworkTopology,
         TopologyScore,
     )
-    from hyperspy_stereo.signals.steps.lines.measuring import Measurement
     from hyperspy_stereo.topology.score import ScoreSettings
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
@@ -300,6 +301,7 @@ class DislocationMap(ViewStack):
         describe_scan(maps, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
         network.provenance = record_of(maps.metadata, settings, log.messages)
+        widen_void_depths(network)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
     def _trace_lines(
@@ -312,9 +314,9 @@ class DislocationMap(ViewStack):
         show_progressbar: bool | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         """Return the lines, and the settings that decided about them."""
-        from hyperspy_stereo.engines.matching.reconstruction import Tracer, reconstruct_lines
         from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
-        from hyperspy_stereo.legacy.scm_lines import match_by_network
+        from hyperspy_stereo.lines.matching.reconstruction import Tracer, reconstruct_lines
+        from hyperspy_stereo.lines.matching.scm.lines import match_by_network
         from hyperspy_stereo.signals.steps.reconstructing import (
             detected_views,
             measure_face_distance,

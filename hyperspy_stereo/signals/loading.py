@@ -28,9 +28,9 @@ from hyperspy_stereo.files.pictures import (
 )
 from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
-from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.records.provenance import name_sources, source_files
 from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.scan.segments.titles import find_segments, name_detector
 from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files

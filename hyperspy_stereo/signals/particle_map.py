@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import LazySignal2D
 
+from hyperspy_stereo.lines.record.void_depths import SIGMA_PER_THICKNESS, has_void_depths
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.records.provenance import record_of
@@ -163,6 +164,9 @@ class ParticleMap(ViewStack):
         log = WarningLog()
         cloud = particle_cloud(self, depth_range)
         cloud.provenance = record_of(self.metadata, {"depth_range": depth_range}, log.messages)
+        if len(cloud) and has_void_depths(cloud):
+            guess = SIGMA_PER_THICKNESS * np.ptp(cloud.points[:, 2])
+            cloud.sigma[:, 2] = np.fmax(cloud.sigma[:, 2], guess)
         return cloud
 
     def measure(self, view: int = 0) -> ParticleCloud:

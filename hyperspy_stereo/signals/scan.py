@@ -14,6 +14,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length
+from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.provenance import record_of, sources_of
 from hyperspy_stereo.records.warning_classes import (
@@ -56,7 +57,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.signals.results.network import DislocationNetwork
-    from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
+    from hyperspy_stereo.topology.results import ConditionRanking, NetworkTopology
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
@@ -735,6 +736,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
         lines.provenance = record_of(views.metadata, settings, log.messages)
+        widen_void_depths(lines)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
     def topology_score(
@@ -828,7 +830,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_crystal("Ni").refine(lines).match.plot()  # doctest: +SKIP
         """
         from hyperspy_stereo.signals.steps.reading import ScanReading
-        from hyperspy_stereo.signals.steps.refining import STAGES, check_inputs, refined_network
+        from hyperspy_stereo.signals.steps.refining import (
+            STAGES,
+            check_inputs,
+            refined_network,
+            withhold_vectors,
+        )
 
         log = WarningLog()
         scan_state.check_scan(self)
@@ -838,9 +845,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             if not self.metadata.has_item(scan_state.DISC) and not is_angle_recorded:
                 self.calibrate_disc(show_progressbar=False)
             reading = ScanReading.of(self, lines, False)
-            log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
+            of_scan = warnings_of(self)  # only now that the outdated ones are gone
             refined = refined_network(reading, lines, foil, job)
-            return log.added_to(refined, "refine")
+        withhold_vectors(refined, self, [*(of_scan if foil is None else []), *log.messages])
+        log.messages[:0] = of_scan
+        widen_void_depths(log.added_to(refined, "refine"))
+        return refined
 
     def next_reflections(
         self,

@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
     from hyperspy_stereo.signals.results.network import DislocationNetwork
-    from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
     from hyperspy_stereo.signals.tomogram import Tomogram
+    from hyperspy_stereo.topology.results import ConditionRanking, NetworkTopology
 
 
 class StereoPair(ViewStack):

@@ -22,7 +22,7 @@ from hyperspy_stereo.tracking.time_series import TimeSeries
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.signals.results.topology import ConditionRanking
+    from hyperspy_stereo.topology.results import ConditionRanking
 
 
 def is_series(images: Sequence[Any]) -> bool:

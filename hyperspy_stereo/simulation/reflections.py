@@ -12,10 +12,9 @@ from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.potential import structure_factor_tables
 from hyperspy_stereo.crystal.structure import PRESETS, Crystal
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
+from hyperspy_stereo.simulation.sampling import COARSE, Sampling
 from hyperspy_stereo.simulation.specimen import Specimen
 
-MAX_G_LENGTH = 20.0  # 1/nm; reflections beyond hardly show in the disc
-MAX_EXCITATION_ERROR = 0.5  # 1/nm; a beam further from the Ewald sphere is left out altogether
 MIN_RELATIVE_POTENTIAL = 0.01  # of that of g; below it a reflection counts as forbidden
 # Without a crystal, 1 / xi and 1 / xi' of n g fall as n to these powers, as they do in metals.
 ELASTIC_DECAY, ABSORPTIVE_DECAY = 1.4, 0.4
@@ -163,7 +162,9 @@ class Reflections:
         return int(np.linalg.norm(self.vectors - self.g, axis=1).argmin())
 
 
-def excited_reflections(specimen: Specimen, microscope: Microscope) -> Reflections:
+def excited_reflections(
+    specimen: Specimen, microscope: Microscope, sampling: Sampling = COARSE
+) -> Reflections:
     """Return the reflections of a specimen; its own g keeps the lengths of its beam."""
     beam, wavelength = specimen.beam, microscope.wavelength
     known = _crystal_and_reflection(specimen)
@@ -178,7 +179,7 @@ def excited_reflections(specimen: Specimen, microscope: Microscope) -> Reflectio
         own_hkl, reciprocal = (1, 0, 0), np.outer([1, 0, 0], beam.g)
     else:
         material, own_hkl = known
-        elastic, absorptive = structure_factor_tables(material, 2 * MAX_G_LENGTH)
+        elastic, absorptive = structure_factor_tables(material, 2 * sampling.max_g_length)
         reciprocal = material.reciprocal @ specimen.orientation.T
 
     sides = np.array(elastic.shape)
@@ -192,7 +193,7 @@ def excited_reflections(specimen: Specimen, microscope: Microscope) -> Reflectio
     length = np.linalg.norm(vectors, axis=1)
     excitation = vectors[:, :2] @ tilt - vectors[:, 2] - wavelength * length**2 / 2
     nearest = np.abs(excitation) - 1e-3 * microscope.convergence_angle * length
-    kept = (length <= MAX_G_LENGTH) & (nearest < MAX_EXCITATION_ERROR)
+    kept = (length <= sampling.max_g_length) & (nearest < sampling.max_excitation_error)
     kept |= (indices == own_hkl).all(axis=1)
 
     differences = tuple(np.moveaxis(indices[kept, None] - indices[kept], -1, 0))

@@ -1,4 +1,4 @@
-import hyperspy_stereo.signals.results.topology
+import hyperspy_stereo.topology.results
 
 from .comparison import Comparison as Comparison
 from .comparison import MaskTopology as MaskTopology
@@ -41,6 +41,6 @@ from .weights import load_weights as load_weights
 from .weights import save_weights as save_weights
 from .weights import shipped_weights as shipped_weights
 
-ConditionRanking = hyperspy_stereo.signals.results.topology.ConditionRanking
-NetworkTopology = hyperspy_stereo.signals.results.topology.NetworkTopology
-TopologyScore = hyperspy_stereo.signals.results.topology.TopologyScore
+ConditionRanking = hyperspy_stereo.topology.results.ConditionRanking
+NetworkTopology = hyperspy_stereo.topology.results.NetworkTopology
+TopologyScore = hyperspy_stereo.topology.results.TopologyScore

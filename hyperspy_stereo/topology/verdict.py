@@ -49,16 +49,19 @@ class SelfCheck(NamedTuple):
     Attributes
     ----------
     estimate : float
-        Their estimated F1 at depth; NaN if their method makes no estimate.
+        Their estimated F1 at depth; NaN if there is no reliable estimate.
     doubts : tuple of str
         Their warnings of poor or mirrored depths.
     is_void : bool
         Whether one of these says that the depths are wrong, or no better than one depth.
+    quality : float
+        The figure behind the estimate, which ranks results also where that is withheld.
     """
 
     estimate: float = np.nan
     doubts: tuple[str, ...] = ()
     is_void: bool = False
+    quality: float = np.nan
 
     def added_to(self, description: Description) -> Description:
         """Return a description with the estimate below its score, and with the doubts."""

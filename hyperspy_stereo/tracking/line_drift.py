@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage, signal
@@ -11,7 +12,9 @@ from skimage.filters import difference_of_gaussians
 from skimage.registration import phase_cross_correlation
 
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.record.source_images import SourceImages
 
 RESTING_PX = 1.0  # median distance of a resting line from where it was
 MIN_RESTING_LINES, MIN_RESTING_FRACTION = 3, 0.5
@@ -73,7 +76,7 @@ def _measure_texture_shift(
 
 def _isolate_texture(source: SourceImages, view: int) -> np.ndarray:
     texture = difference_of_gaussians(source.filled(view), *TEXTURE_SIGMAS_PX)
-    is_line = source.lines[view] > LEVELS / 4
+    is_line = source.lines[view] > np.iinfo(source.lines.dtype).max / 4
     texture[ndimage.binary_dilation(is_line, iterations=LINE_MARGIN_PX)] = 0
     return texture.clip(*np.quantile(texture, [0.05, 0.95]))  # what is left of lines
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.command.parsing import StrictParser
+from hyperspy_stereo.runtime.parsing import StrictParser
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -13,9 +13,8 @@ from typing import Any
 import pandas as pd
 import torch
 
-from hyperspy_stereo.engines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.neural.weights import FOLDER, check_target, file_of
+from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
 from hyperspy_stereo.training.columns.train import ColumnsConfig
 from hyperspy_stereo.training.columns.train import build as build_columns
@@ -33,6 +32,7 @@ from hyperspy_stereo.training.particles.train import build as build_particles
 from hyperspy_stereo.training.scm.train import NetworkSettings, SCMConfig
 from hyperspy_stereo.training.scm.train import build as build_scm
 from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
+from hyperspy_stereo.weights.weight_files import FOLDER, check_target, file_of
 
 
 def export_detector(

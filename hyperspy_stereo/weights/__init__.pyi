@@ -1,7 +1,5 @@
-import hyperspy_stereo.neural.weights
-
-load_weights = hyperspy_stereo.neural.weights.load_weights
-read_info = hyperspy_stereo.neural.weights.read_info
-restore = hyperspy_stereo.neural.weights.restore
-save_weights = hyperspy_stereo.neural.weights.save_weights
-shipped = hyperspy_stereo.neural.weights.shipped
+from .weight_files import load_weights as load_weights
+from .weight_files import read_info as read_info
+from .weight_files import restore as restore
+from .weight_files import save_weights as save_weights
+from .weight_files import shipped as shipped

@@ -11,10 +11,10 @@ import ipywidgets
 
 from hyperspy_stereo.engines.multiview.patterns import corrections
 from hyperspy_stereo.engines.multiview.patterns.indexing import PatternIndexing, index_pattern_set
-from hyperspy_stereo.engines.multiview.patterns.panels import list_panels
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import new_figure, png_of
 from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
+from hyperspy_stereo.series.reading.pattern_panels import list_panels
 from hyperspy_stereo.widgets.canvas import live_canvas
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red, running_cell
 

@@ -52,7 +52,7 @@ def places():
 print(json.dumps(places()))
 """
 LINES = """
-from hyperspy_stereo.results import DislocationNetwork
+from hyperspy_stereo import DislocationNetwork
 rng = np.random.default_rng(4)
 t = np.linspace(-1, 1, 100)[:, None]
 parts = [rng.uniform((0, 0, -90), (800, 600, 90)) + 90 * t * rng.normal(size=3)
@@ -84,7 +84,7 @@ print(json.dumps([editor.lines.n_lines, editor.history, points.tolist()]))
 """
 AGAIN = "view"
 CONTRAST = """
-from hyperspy_stereo.viewer import ContrastExplorer
+from hyperspy_stereo.widgets import ContrastExplorer
 ContrastExplorer(shape=(24, 32))
 """
 SAME_BACKEND = "assert plt.get_backend() == backend"

@@ -11,8 +11,7 @@ MAX_CHANGES = {
     "annular scan": 0.01,
     "HRTEM fit": 0.01,
     "HRTEM image": 0.07,
-    "4D scan": 0.5,
-    "": 0.3,
+    "": 0.1,
 }
 STUDIES = list_studies()
 

@@ -65,9 +65,3 @@ def test_the_fringes_of_a_lattice_are_kept_and_noise_is_not():
     lattice = 0.2 * np.cos(np.arange(150) / 2) * np.ones((170, 1))
     noisy = 1 + lattice + np.random.default_rng(0).normal(size=lattice.shape)
     assert np.std(filter_fringes(noisy, 1.0) - lattice) < 0.2
-
-
-def test_the_earlier_weights_still_find_a_particle():
-    image, pixel, columns = _ceria()
-    noisy = np.random.default_rng(0).poisson(image * 16) / 16
-    assert len(find_by_network(noisy, pixel, "atomic-columns-1")[0]) > 0.9 * len(columns)

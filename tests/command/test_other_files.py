@@ -7,9 +7,9 @@ import pytest
 from matplotlib.figure import Figure
 from PIL import Image
 
-from hyperspy_stereo import DislocationNetwork, demo
+from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.command import __main__ as command
-from hyperspy_stereo.command import batch
+from hyperspy_stereo.command import batch, demo
 from hyperspy_stereo.command.outputs import Result, save_figure
 
 

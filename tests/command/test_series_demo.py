@@ -9,9 +9,9 @@ import pytest
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.__main__ import main as run_command
+from hyperspy_stereo.command.demo import main
 from hyperspy_stereo.datasets import example_series, write_example
 from hyperspy_stereo.datasets.demo_images import load_demo_truth, load_field_truth
-from hyperspy_stereo.demo import main
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from tests.command.whole_jobs import fraction_with_true_vector, run_demo_once
 
@@ -103,12 +103,12 @@ def test_it_may_run_again_in_its_folder(example, tmp_path, tmp_path_factory, mon
     folder, _ = run_demo_once(example, tmp_path_factory)
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
     network = load(folder / "network.npz")
-    monkeypatch.setattr("hyperspy_stereo.demo.reconstruct_jobs", lambda *_: network)
+    monkeypatch.setattr("hyperspy_stereo.command.demo.reconstruct_jobs", lambda *_: network)
 
     def write_only_lines(result, staging, **_):
         result.network.save(staging / "network.npz")
 
-    monkeypatch.setattr("hyperspy_stereo.demo.write_files", write_only_lines)
+    monkeypatch.setattr("hyperspy_stereo.command.demo.write_files", write_only_lines)
     assert main([f"--{example}", "--out", str(tmp_path)]) == 0
     results = {path.name for path in tmp_path.iterdir()} & set(outputs.KINDS)
     assert results == {"network.npz", "comparison.png"}

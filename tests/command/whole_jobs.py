@@ -7,7 +7,7 @@ import numpy as np
 from filelock import FileLock
 from scipy.spatial import KDTree
 
-from hyperspy_stereo.demo import main
+from hyperspy_stereo.command.demo import main
 from tests.result_store import find_run_folder
 
 

@@ -6,8 +6,6 @@ import pytest
 from benchmarks.lines.planes import scene
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.crystallography.conservation import conservation_likelihood
-from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton
 from hyperspy_stereo.crystallography.structure.planes import Plane, _lines_at
 from hyperspy_stereo.geometry.polyline import evenly
 
@@ -70,17 +68,6 @@ def test_a_fork_is_likelier_than_a_line_that_ends_on_a_straight_one():
     assert 0 < probability(0) < 0.5 < 0.8 < probability(45) < 1
     with pytest.raises(ValueError, match="from 0 to 1"):
         network(ACROSS).graph(min_probability=80)
-
-
-def test_a_junction_passes_vectors_on_as_far_as_it_is_probable():
-    uvw = np.array([[1, 1, 0], [1, -1, 0], [1, 0, 1], [1, 0, -1], [0, 1, 1], [0, 1, -1]]) / 2
-    known = np.array([np.eye(6)[0], np.eye(6)[2], np.full(6, 1 / 6)])
-    arms = [Segment(0, end, np.array([0, end])) for end in (1, 2, 3)]
-    odds = []
-    for probability in (0.0, 0.5, 1.0):
-        third = conservation_likelihood(known, uvw, Skeleton(arms, {0: probability}))[2]
-        odds.append(third[5] / third[4])
-    assert odds[0] == pytest.approx(1) and 1 < odds[1] < 19 < odds[2]
 
 
 def test_lines_that_continue_each_other_are_one_segment():

@@ -17,7 +17,9 @@ def test_a_setting_in_a_wrong_unit_is_refused_by_name(setting):
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_good_settings_give_the_lines_at_their_distance_from_the_focus():
-    scan, truth = simulate_trial("Ni", 120, 55, dose=40_000, defocus=-160, scan_shape=(56, 56))
+    scan, truth = simulate_trial(
+        "Ni", 120, 55, dose=40_000, defocus=-160, scan_shape=(56, 56), converged=False
+    )
     score = truth.score(scan.reconstruct(defocus_sign=-1))
     assert score.found > 0.6 and score.right > 0.7 and abs(score.offset) < 20
 

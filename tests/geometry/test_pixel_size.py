@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
+from hyperspy_stereo.runtime.units import METRES, known_pixel_size, length_name
 
 
 @pytest.mark.parametrize("scale", [0, -1, -0.5, np.nan, np.inf, -np.inf, 1e17, 1e-17, 84667.0])

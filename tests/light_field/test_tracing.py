@@ -6,10 +6,10 @@ import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.engines.light_field.focal_stack import rules
+from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.legacy.focal_stack import rules
-from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.lines.summary import agreement_of_halves
 
 SHAPE = (24, 64, 64)

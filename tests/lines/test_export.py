@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as hnp
 
 from hyperspy_stereo import geometry as g
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import DislocationNetwork, ViewPoints
 from hyperspy_stereo.lines.network_files import network_state
+from hyperspy_stereo.runtime.units import METRES
 
 SUFFIXES = (".vtp", ".csv", ".npz")  # the formats that keep everything
 FINITE = st.floats(allow_nan=False, allow_infinity=False, width=64)

@@ -1,7 +1,5 @@
 """The plain lines of the engines, and the network that users get."""
 
-import pickle
-
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.lines.line_set import LineSet
 
@@ -21,9 +19,3 @@ def test_a_network_has_all_that_its_lines_carry():
     network = DislocationNetwork._of(lines)
     assert (network.foil_thickness, network.metadata.General.title) == (80, "foil")
     assert network.line_table()["length"].tolist() == [50]
-
-
-def test_a_network_that_was_pickled_in_its_earlier_place_opens():
-    assert (
-        pickle.loads(b"chyperspy_stereo.lines.network\nDislocationNetwork\n.") is DislocationNetwork
-    )

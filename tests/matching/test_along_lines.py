@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import StereoPair
-from hyperspy_stereo.engines.matching.subpixel import smooth_along
 from hyperspy_stereo.lines import match_views
+from hyperspy_stereo.lines.matching.subpixel import smooth_along
 
 
 def threading_lines(offset=0.0):

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.datasets import stereo_pair
-from hyperspy_stereo.engines.matching import bands, disparity
-from hyperspy_stereo.engines.matching.match import raw_matches
+from hyperspy_stereo.lines.matching import bands, disparity
+from hyperspy_stereo.lines.matching.match import raw_matches
 
 
 @pytest.fixture(scope="module")

@@ -6,17 +6,17 @@ import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.engines.matching.disparity import (
+from hyperspy_stereo.image.smoothing import gaussian, squared_distance
+from hyperspy_stereo.lines.fit.chain_marginals import chain_marginals
+from hyperspy_stereo.lines.fit.reprojection import Projection, reprojection
+from hyperspy_stereo.lines.fit.strips import strip_places, strips_along
+from hyperspy_stereo.lines.matching.disparity import (
     BEYOND,
     Lines,
     _thinned,
     candidate_map,
     costs_with_doubt,
 )
-from hyperspy_stereo.image.smoothing import gaussian, squared_distance
-from hyperspy_stereo.lines.fit.chain_marginals import chain_marginals
-from hyperspy_stereo.lines.fit.reprojection import Projection, reprojection
-from hyperspy_stereo.lines.fit.strips import strip_places, strips_along
 from hyperspy_stereo.lines.tracing import _smooth, build_chains, trace_branches
 
 

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.engines.matching.appearance import cosine_volume, describe, descriptor_network
+from hyperspy_stereo.lines.matching.appearance import cosine_volume, describe, descriptor_network
 
 
 def test_cosine_is_one_at_the_true_shift_and_nan_outside():

@@ -3,12 +3,12 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.engines.matching.appearance import (
+from hyperspy_stereo.lines import MatchSettings, match_views
+from hyperspy_stereo.lines.matching.appearance import (
     describe,
     descriptor_input,
     descriptor_network,
 )
-from hyperspy_stereo.lines import MatchSettings, match_views
 from hyperspy_stereo.weights import save_weights
 
 torch = pytest.importorskip("torch")
@@ -56,9 +56,9 @@ def test_brightness_and_gain_do_not_matter(state):
 @pytest.mark.parametrize("along_rows", [True, False])
 def test_tiles_leave_no_seam(state, monkeypatch, along_rows):
     image = _image(4, (300, 60))
-    monkeypatch.setattr("hyperspy_stereo.engines.matching.appearance._TILE", 300)
+    monkeypatch.setattr("hyperspy_stereo.lines.matching.appearance._TILE", 300)
     whole = describe(image, state)
-    monkeypatch.setattr("hyperspy_stereo.engines.matching.appearance._TILE", 64)
+    monkeypatch.setattr("hyperspy_stereo.lines.matching.appearance._TILE", 64)
     np.testing.assert_allclose(describe(image, state, along_rows), whole, atol=1e-5)
 
 

@@ -6,8 +6,8 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hyperspy_stereo.engines.matching.confidence import with_existence
 from hyperspy_stereo.lines.matches import CurveMatch, MatchStatus
+from hyperspy_stereo.lines.matching.confidence import with_existence
 
 OFFSETS = np.array([[-0.5, 0.0], [0.5, 0.0]])
 DISPARITY = 8.0

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.engines.matching.combining import join_networks
+from hyperspy_stereo.lines.matching.combining import join_networks
 
 X = np.arange(5.0, 45.0)
 LINE = np.column_stack([X, 10 + 0.2 * X, 3 + 0.1 * X])

@@ -3,9 +3,9 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.engines.matching.shared_lines import share_lines
 from hyperspy_stereo.lines import match_views
 from hyperspy_stereo.lines.matches import CurveMatch, MatchStatus
+from hyperspy_stereo.lines.matching.shared_lines import share_lines
 
 OFFSETS = np.array([[-0.5, 0], [0.5, 0]])
 DISPARITY = 6.0

@@ -10,6 +10,7 @@ import pytest
 from hyperspy.signals import Signal2D
 
 from benchmarks.fields.patterns import is_right
+from benchmarks.fields.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo import CalibrationWarning, index_patterns
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import crystal
@@ -18,7 +19,6 @@ from hyperspy_stereo.engines.multiview.patterns.rows import find_rows
 from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
 from hyperspy_stereo.series.reading.patterns import read_pixel_size
-from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal
 
 pytestmark = pytest.mark.filterwarnings("error::hyperspy_stereo.CalibrationWarning")

@@ -6,8 +6,8 @@ import pytest
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading, pool_classes
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.lines.series.verdicts import Verdict
 
 

@@ -6,7 +6,7 @@ from scipy.signal import correlate2d
 
 from hyperspy_stereo.geometry import projection_matrices
 from hyperspy_stereo.image.ground import flattened
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles import Cameras, ParticleShape, one_view
 from hyperspy_stereo.particles.detection.scale import peaks
 from hyperspy_stereo.particles.detection.search import residual_peaks

@@ -209,11 +209,11 @@ def test_the_spline_of_an_exact_table_is_the_law():
     assert peak.height == pytest.approx(np.exp(2.0), rel=0.04)
 
 
-@pytest.mark.filterwarnings("ignore:g.r. without the blur:UserWarning")
-@pytest.mark.parametrize("sigma_z", [100.0, 1e5])
-def test_errors_of_depth_may_be_larger_than_the_range(sigma_z):
+def test_errors_of_depth_may_be_larger_than_the_range_until_the_fit_fails():
     g = radial_distribution(uniform(300, (100, 100, 60), 0), (100, 100, 60), 2.0, 40.0)
-    assert np.isfinite(g.deconvolved(sigma_z).g).all()
+    assert np.isfinite(g.deconvolved(100.0).g).all()
+    with pytest.warns(UserWarning, match="withheld"):
+        assert np.isnan(g.deconvolved(1e5).g).all()
 
 
 def test_no_peak_no_number(tmp_path):

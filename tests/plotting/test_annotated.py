@@ -13,6 +13,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.record.source_images import SourceImages
@@ -21,7 +22,6 @@ from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimm
 from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, place_axis_names, place_labels
 from hyperspy_stereo.plotting.annotated.left_out import without_wedge
 from hyperspy_stereo.plotting.renderers.ipyvolume_view import ATLAS_CELLS
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.signals.steps.showing import first_look
 
 SIDE = 128

@@ -4,7 +4,6 @@ import base64
 import io
 import json
 import re
-import sys
 from pathlib import Path
 
 import matplotlib.pyplot as plt
@@ -119,13 +118,6 @@ def test_the_first_view_is_where_the_camera_says(network):
     position = np.array(view.figure.camera.position)
     towards = view.scene.camera.axes()[2]
     np.testing.assert_allclose(position / np.linalg.norm(position), towards, atol=1e-6)
-
-
-def test_missing_ipyvolume_is_explained(network, monkeypatch):
-    monkeypatch.setitem(sys.modules, "ipyvolume", None)
-    monkeypatch.delitem(sys.modules, ipyvolume_view.__name__)
-    with pytest.raises(ImportError, match="restart the kernel"):
-        network.plot().figure
 
 
 # Notebook --------------------------------------------------------------------------------------

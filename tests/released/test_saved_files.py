@@ -1,6 +1,7 @@
 """Files that released versions saved open whole; ``expected.json`` has their shapes and sums."""
 
 import json
+import shutil
 from functools import reduce
 from operator import getitem
 from pathlib import Path
@@ -10,11 +11,14 @@ import pytest
 
 from hyperspy_stereo import load
 
-FILES = {
+DATA = Path(__file__).parent / "data"
+EXPECTED = {
     f"{record.parent.name}/{name}": expected
-    for record in sorted((Path(__file__).parent / "data").glob("*/expected.json"))
+    for record in sorted(DATA.glob("*/expected.json"))
     for name, expected in json.loads(record.read_text()).items()
 }
+EDIT_FILES = [name for name in EXPECTED if name.endswith("edits.json")]
+FILES = {name: each for name, each in EXPECTED.items() if "type" in each or "weights" in each}
 
 
 def assert_matches(value, expected):
@@ -30,11 +34,13 @@ def assert_matches(value, expected):
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize("name", FILES)
 def test_a_file_of_a_release_opens_whole(name):
-    expected, opened = dict(FILES[name]), load(Path(__file__).parent / "data" / name, lazy=False)
+    expected, opened = dict(FILES[name]), load(DATA / name, lazy=False)
     if "weights" in expected:
         assert repr(opened).startswith(expected["weights"])
         return
     assert type(opened).__name__ == expected.pop("type")
+    if expected.pop("has a field map", False):
+        assert opened.field_map is not None
     for item, value in expected.pop("stereo", {}).items():
         keys = ["Stereo", *item.split(".")]
         assert_matches(reduce(getitem, keys, opened.metadata.as_dictionary()), value)
@@ -45,3 +51,22 @@ def test_a_file_of_a_release_opens_whole(name):
         assert (axis.scale, axis.offset, str(axis.units)) == (scale, offset, units)
     for attribute, value in expected.items():
         assert_matches(getattr(opened, attribute), value)
+
+
+@pytest.mark.filterwarnings("ignore:.*other lines")
+@pytest.mark.parametrize("name", EDIT_FILES)
+def test_the_corrections_of_a_release_are_repeated(name, tmp_path):
+    maps = load(DATA / "3411c67" / "maps.hspy", lazy=False)
+    editor = maps.edit(shutil.copy(DATA / name, tmp_path))
+    assert len(editor.history) == EXPECTED[name]["edits"]
+
+
+def test_the_lines_of_one_image_keep_their_density():
+    lines, expected = load(DATA / "5fc0f0c/projected.npz"), EXPECTED["5fc0f0c/projected.npz"]
+    assert lines.density == pytest.approx(expected["density"])
+    assert len(lines.lines) == expected["lines"] and lines.is_checked
+
+
+@pytest.mark.slow
+def test_a_map_of_the_earlier_networks_is_traced_without_their_weights():
+    assert load(DATA / "focal_stack_map.hspy", lazy=False).reconstruct().n_lines > 0

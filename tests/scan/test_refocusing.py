@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
+from hyperspy_stereo.image.focal_series import FocalSeries
 
 INCIDENCE = np.random.default_rng(0).uniform(-0.7, 0.7, (150, 2))
 SPOTS = np.array([[12.3, 20.6], [30.0, 11.2], [35.5, 27.0]])

@@ -14,7 +14,7 @@ from tests.crystallography.test_metallurgy import JUNCTIONS
 from tests.multiview.drawn_result import UNTILTED, drawn_result
 
 NODE_NM = np.array([190.0, 190.0, 0.0])
-NODE_PROBABILITY = 0.8
+NODE_PROBABILITY = 0.92
 # Mirrored, since no reflection of the zone [011] shows the arm along that axis.
 VISIBLE_LOCK = np.multiply(JUNCTIONS["Lomer"], (1, 1, -1))
 

@@ -22,13 +22,13 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
-from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
 from hyperspy_stereo.series.scans.fitting import _fit_explained
+from hyperspy_stereo.weights.weight_files import read_info
 from hyperspy_stereo.widgets.editing import edit_file
 
 pytestmark = [
@@ -97,8 +97,7 @@ def test_three_areas_get_their_lines_vectors_and_thickness():
         known = truths[0]["setup"]["material"], truths[0]["alpha_mrad"], 1
         areas.append((reconstruct_series(given, *known), truths))
     scores = pd.DataFrame([series_scores(*area) for area in areas])
-    # The mean of many areas is about 0.9, and that of three moves by 0.06 with the last bits.
-    assert scores.right.mean() > 0.8 and 0.8 < scores.length.mean() < 1.15
+    assert scores.right.mean() > 0.9 and 0.8 < scores.length.mean() < 1.15
     assert scores.correct.sum() >= 0.8 * scores.given.sum() > 8
     errors = [network.foil_thickness / true_thickness(truths[0]) - 1 for network, truths in areas]
     assert np.median(np.abs(errors)) < 0.05
@@ -166,7 +165,8 @@ def test_each_scan_has_a_match_that_is_better_than_its_own():
 
 
 def test_an_open_place_names_the_vector_that_would_close_it():
-    network = reconstructed()[0].keep(reconstructed()[0].line_index == 0)
+    network = reconstructed()[0].with_min_probability(0.5)
+    network = network.keep(network.line_index == 0)
     is_open = np.arange(len(network.points)) == len(network.lines[0]) - 1
     network.series = replace(network.series, is_open=is_open)
     (place,) = network.open_places().itertuples()
@@ -179,7 +179,9 @@ def test_an_open_place_names_the_vector_that_would_close_it():
 def test_junctions_are_those_of_the_graph_and_balanced_where_known():
     network = reconstructed()[0]
     table, kinds = network.junction_table(), dict(network.graph().nodes(data="kind"))
-    assert sum(table.kind != "crossing") == list(kinds.values()).count("junction") > 0
+    is_junction = ~table.kind.isin(["crossing", "unresolved"])
+    assert sum(is_junction) == list(kinds.values()).count("junction") > 0
+    assert (table.probability[is_junction] >= 0.9).all()
     assert sum(table.kind == "crossing") == list(kinds.values()).count("crossing")
     assert table.balanced.dropna().all()
     unknown = copy(network)

@@ -107,7 +107,23 @@ def test_a_lost_minus_among_reflections_of_one_zone_is_named():
 def test_arrows_confirm_or_refute_the_members():
     assert object_to([(2, 0, 0), (2, 2, 0)], arrows=[10, 145]) is None
     assert object_to([(2, 0, 0), (2, 2, 0)], arrows=[10, 100]).is_refuted
-    assert not object_to([(2, 0, 0), (2, 2, 0)], arrows=[10, 10]).is_refuted
+    assert object_to([(2, 0, 0), (2, 2, 0)], arrows=[10, 10]) is None  # no indices fit these
+
+
+def test_a_lost_overbar_makes_the_true_indices_a_rival():
+    objection = object_to([TRUE_G[0], (1, 1, 1), *TRUE_G[2:]], TRUE_G)
+    assert not objection.is_refuted
+    assert list(map(list, TRUE_G)) in objection.rivals.tolist()
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:Lines with b =")
+def test_lines_keep_only_the_vectors_on_which_all_readings_agree():
+    panels = as_signals(draw_panels())
+    typed = [(1, 1, 0), (1, 1, 0), (2, 0, 0), (0, 2, 0)]
+    with pytest.warns(CalibrationWarning, match="all plausible readings agree"):
+        network = reconstruct_series(panels, "Fe", g=[*typed[:3], (0, -2, 0)], mode="BF-TEM")
+    assert not any("1/2" in label for label in network.line_table().burgers)
 
 
 @pytest.mark.slow

@@ -204,4 +204,6 @@ def test_points_place_an_image_that_the_command_cannot_place(tmp_path, capsys):
 
     network = reconstruct_series(tmp_path / "figure", "Fe", points={"b.png": points})
     assert (find_arcs(network)[1] < 3).sum() >= 11
-    assert "±[010]" in network.contrast_table().burgers.tolist()
+    # 110 and 200 may stand for their families, so that [010] is only the first of its set.
+    likeliest = [answer.vectors[0].tolist() for answer in list_answers(network) if answer.basis]
+    assert [0, 1, 0] in likeliest

@@ -48,7 +48,9 @@ def recorded():
     foil = random_specimen(9, "Ni", (192, 192), 160, 8, kinds, 200, True, ORIENTATION, 0)
     microscope = Microscope(dose=30_000, pixel_size=4.0, focus_depth=-80.0)
     settings = {"descan": np.zeros((2, 2)), "slice_thickness": 4.0, "show_progressbar": False}
-    counts = scan_stack(foil, microscope, detector_shape=(32, 32), beams="many", **settings).stack
+    counts = scan_stack(
+        foil, microscope, detector_shape=(32, 32), beams="many", converged=False, **settings
+    ).stack
     scan = as_signal(counts, {"step_nm": 4.0, "setup": {"kv": 200}})
     scan.metadata.set_item("Acquisition_instrument.TEM.convergence_angle", 60)
     return scan

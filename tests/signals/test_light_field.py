@@ -16,12 +16,12 @@ from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.engines.light_field import volume
-from hyperspy_stereo.neural.weights import file_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
 from hyperspy_stereo.plotting.report.figures import micrograph_html
 from hyperspy_stereo.signals.steps import core_networks
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
+from hyperspy_stereo.weights.weight_files import file_of
 
 
 def as_signal(counts, step=2.0):
@@ -143,8 +143,8 @@ def test_the_calibration_stretches_lines_and_faces_about_the_middle_of_the_foil(
 
 @pytest.mark.slow
 def test_weights_and_device_can_be_chosen(scan):
-    other = scan.reconstruct(device="cpu", weights="light-field-1")
-    assert other.metadata.Stereo.Detection.weights.name == "light-field-1"
+    other = scan.reconstruct(device="cpu", weights="light-field-3")
+    assert other.metadata.Stereo.Detection.weights.name == "light-field-3"
     with pytest.raises(ValueError, match="device is 'abacus'"):
         scan.reconstruct(device="abacus")
 
@@ -191,7 +191,7 @@ def test_a_poor_result_says_so_and_names_the_cause():
     demo, known = load_demo_scan()
     counts = np.random.default_rng(0).binomial(demo.data, 0.012)
     signal = as_signal(counts, 3.0).calibrate_disc(60).calibrate_rotation(known.scan_rotation)
-    with pytest.warns(UserWarning, match="estimated to be found.*dose is low"):
+    with pytest.warns(UserWarning, match="may be missing.*dose is low"):
         assert known.score(signal.reconstruct()).found < 0.6
 
 

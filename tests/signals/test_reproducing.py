@@ -13,7 +13,7 @@ import pytest
 from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.signals.results.topology import ConditionRanking
+from hyperspy_stereo.topology.results import ConditionRanking
 from hyperspy_stereo.topology.verdict import SelfCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]

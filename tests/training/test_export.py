@@ -5,8 +5,8 @@ import shutil
 import numpy as np
 import pytest
 
-from hyperspy_stereo.engines.matching.appearance import describe, descriptor_network
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
+from hyperspy_stereo.lines.matching.appearance import describe, descriptor_network
 from hyperspy_stereo.training import engine, export
 from hyperspy_stereo.training.config import EngineSettings, config_from, save_config
 from hyperspy_stereo.training.detector import validation as calibration

@@ -79,7 +79,7 @@ def test_corrections_follow_a_corrected_calibration(scan, lines, path, change):
 def test_new_weights_leave_the_corrected_lines_as_they_are(scan, lines, path):
     first = scan.inspect(lines, path).delete(middle(lines, 2))
     with pytest.warns(AlignmentWarning, match="made on other lines"):
-        second = scan.inspect(scan.reconstruct(weights="light-field-2"), path)
+        second = scan.inspect(scan.reconstruct(), path)
     np.testing.assert_array_equal(second.lines.points, first.lines.points)
     assert "made on other lines" in second.lines.metadata.Stereo.warnings[-1]
     assert second.widget is not None

@@ -12,9 +12,9 @@ from skimage.morphology import skeletonize
 from benchmarks.detection.scenes.bases import FAR_PX, Base, measure_distance
 from benchmarks.detection.scenes.foil import BOUNDARY, FRINGE, IGNORE, PARTICLE, UNCHECKED
 from benchmarks.detection.traced_pictures import Traced, list_traced, read_picture
-from hyperspy_stereo.image.tiles import reduced
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.scale import choose_scale
+from hyperspy_stereo.neural.tiles import reduced
 
 TEACHER = "detector-lines-2"
 USUAL_WIDTH_PX = 5.0

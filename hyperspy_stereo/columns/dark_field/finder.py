@@ -19,7 +19,7 @@ from hyperspy_stereo.columns.dark_field.gaussian_fit import (
     windows,
 )
 from hyperspy_stereo.columns.found import FoundColumns
-from hyperspy_stereo.image.tiles import binned, resized
+from hyperspy_stereo.neural.tiles import binned, resized
 
 MAX_SPACING_ANGSTROM = 10.0
 MIN_SPACING_PX = 8  # after binning; finer pixels show nothing more of a Gaussian

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import isnan
 
+from hyperspy_stereo.crystal.indices import plane_text, vector_text
 from hyperspy_stereo.crystallography.evidence_table.rows import DISPUTED, Entry, Row, list_footnotes
 from hyperspy_stereo.lines.series.verdicts import Verdict
-from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 
 MAX_ROWS = 36  # of one block
 MAX_COLUMNS = 6  # reflections in one block

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet

@@ -17,9 +17,9 @@ from hyperspy_stereo.crystallography.formats.lattice import (
     numbers,
     read_description,
 )
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet

@@ -23,13 +23,13 @@ from hyperspy_stereo.crystallography.formats.lattice import (
     read_description,
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import loop_diameter, periodic_parts
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet

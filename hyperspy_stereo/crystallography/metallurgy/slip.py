@@ -23,7 +23,6 @@ from hyperspy_stereo.crystallography.metallurgy.glide import (
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.crystallography.structure.table_display import as_table
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
 from hyperspy_stereo.lines.line_set import LineSet
@@ -31,6 +30,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.units import METRES
 
 MAX_MISORIENTATION_DEG = 5.0  # between two areas of one grain
 COLUMNS = ("burgers", "plane", "lines", "length", "fraction", "density", "density_error")

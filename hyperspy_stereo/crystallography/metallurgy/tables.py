@@ -33,12 +33,12 @@ from hyperspy_stereo.crystallography.metallurgy.junction_names import (
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton, list_crossings
 from hyperspy_stereo.crystallography.structure.shapes import path_label, path_vector
 from hyperspy_stereo.crystallography.structure.table_display import as_table
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import UNRESOLVED, can_add_up, is_unresolved
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, fitted_pixel_size
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet

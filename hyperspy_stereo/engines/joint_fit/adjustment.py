@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.joint_fit.matching import (
     precision_of,
 )
 from hyperspy_stereo.engines.joint_fit.registration import Pose
-from hyperspy_stereo.solvers import invert_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric
 
 WIDENINGS = (2.5, 2.0, 1.5, 1.0, 1.0, 1.0)  # of the tolerance, round by round
 SHIFT_SIGMA = 5.0  # lateral tolerances about the shift that a network has got by itself

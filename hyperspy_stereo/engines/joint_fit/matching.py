@@ -17,7 +17,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.joint_fit.registration import Pose
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric, solve_symmetric
 
 # Lengths are in lateral tolerances (`registration.Curves`), which are about 5 nm.
 LATERAL_SIGMA = 0.4  # of a line in its image

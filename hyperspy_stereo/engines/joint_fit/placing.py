@@ -11,8 +11,8 @@ import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.engines.joint_fit.adjustment import adjust_poses
-from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
 from hyperspy_stereo.engines.joint_fit.matching import Copies
+from hyperspy_stereo.engines.joint_fit.reflections import reflection_label
 from hyperspy_stereo.engines.joint_fit.registration import (
     SAFE_OVER_CHANCE,
     Curves,

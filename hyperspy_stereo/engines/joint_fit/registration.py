@@ -10,16 +10,15 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.runtime.solvers import solve_symmetric
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.solvers import solve_symmetric
+from hyperspy_stereo.runtime.units import METRES
 
 # How far the images of one line under two reflections are apart: each lies beside the core.
 MIN_LATERAL_PX, MIN_LATERAL_NM = 1.5, 4.0
 MIN_DEPTH_PER_LATERAL = 2.0
-SAME_LINE = 2.8  # tolerances, within which a point is on a line of another network
 DIRECTION_SIGMA_DEG = 14.0
 TANGENT_SIGMA_PX = 4.0
 MAX_VOTERS = 1500

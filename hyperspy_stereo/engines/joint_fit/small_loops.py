@@ -10,7 +10,7 @@ import numpy as np
 from hyperspy_stereo.engines.joint_fit.matching import MATCH_CHI2, MATCH_DEPTH_FACTOR, Copies
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
-from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric, solve_symmetric
 
 LATERAL_SIGMA_NM = 2.5  # of the centre of a loop in the image of one scan
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from hyperspy_stereo.neural.weights import read_info
+from hyperspy_stereo.weights.weight_files import read_info
 
 EARLIEST = "light-field-3"  # of the weights that have a calibration
 # Earlier weights and maps have these, for ways of judging a series that have been replaced.

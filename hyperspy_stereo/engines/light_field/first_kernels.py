@@ -11,9 +11,9 @@ from typing import Any
 from numba.types import Tuple, UniTuple, boolean, complex64, float32, float64, int32, int64, none
 
 from hyperspy_stereo.engines.light_field import depths, filters, tracing
+from hyperspy_stereo.image import focal_series
 from hyperspy_stereo.scan import kernels
 from hyperspy_stereo.scan.cleaning import frame_kernels
-from hyperspy_stereo.scan.refocusing import focal_series
 
 ROW, IMAGE = float32[::1], float32[:, ::1]
 STACK, STACKS = float32[:, :, ::1], float32[:, :, :, ::1]

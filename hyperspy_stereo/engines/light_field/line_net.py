@@ -18,7 +18,7 @@ from torch import Tensor, nn
 from torch.nn import functional
 
 from hyperspy_stereo.engines.light_field.features import N_FEATURES, N_SETTINGS
-from hyperspy_stereo.neural.weights import restore
+from hyperspy_stereo.weights.weight_files import restore
 
 STRIDE = 8  # px; the sides of what the network sees are multiples of it
 N_COMPONENTS = 3  # of the mixture

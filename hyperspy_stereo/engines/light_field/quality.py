@@ -10,6 +10,7 @@ from hyperspy_stereo.engines.light_field.calibration import Calibration, predict
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 
 POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
+MIN_STATED_RECALL = 0.85  # a lower estimate errs by more than 0.1 on independent scans
 LIMITS = 0.05, 0.95  # of an estimate
 MIN_C3_PX = 3e4  # of a lens without a corrector; this is 0.1 mm at a usual step
 MAX_LOWERING = 0.4  # by its aberration
@@ -37,6 +38,15 @@ class Quality:
         fits = calibration.recall_fit, calibration.precision_fit
         recall, precision = np.clip([predicted(fit, features) for fit in fits], *LIMITS).tolist()
         return cls(recall, precision, coverage)
+
+    def to_record(self) -> dict[str, float | None]:
+        """Return the estimates, or None for unreliable ones, and a figure that only ranks them."""
+        is_reliable = self.recall >= MIN_STATED_RECALL
+        return {
+            "estimated_recall": self.recall if is_reliable else None,
+            "estimated_precision": self.precision if is_reliable else None,
+            "quality": 2 * self.recall * self.precision / (self.recall + self.precision),
+        }
 
     @property
     def is_poor(self) -> bool:

@@ -15,7 +15,7 @@ from hyperspy_stereo.engines.multiview.cameras import joint_precision, unshifted
 from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
 from hyperspy_stereo.engines.multiview.sightings import TOLERANCE_PX, Sightings, sight_lines
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.solvers import skip_if_solver_fails, solve_symmetric
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails, solve_symmetric
 
 CREST_SIGMA_PX = 0.7
 SIDE_SIGMA_PX = 1.5  # by which all views of one reflection show a line beside its core

@@ -8,8 +8,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.image.tiles import unbinned
-from hyperspy_stereo.lines.detection.area.blank_areas import find_holes  # noqa: F401 (its path in 0.9)
+from hyperspy_stereo.neural.tiles import unbinned
 
 # Images are read finely, as narrow lines need it. Their contrast is judged and fitted coarsely.
 MAX_FINE_STEP_NM = 2.2

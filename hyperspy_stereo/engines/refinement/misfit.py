@@ -13,9 +13,9 @@ from hyperspy_stereo.engines.refinement.curves import Curve
 from hyperspy_stereo.engines.refinement.model import TILES_PER_CALL, Model, Slices
 from hyperspy_stereo.engines.refinement.rays import Rays
 from hyperspy_stereo.engines.refinement.views import BandViews
+from hyperspy_stereo.runtime.solvers import invert_symmetric, solve_symmetric, whitening_matrix
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
-from hyperspy_stereo.solvers import invert_symmetric, solve_symmetric, whitening_matrix
 
 RAYS_PER_PART = TILES_PER_CALL * TILE // 2
 BACKGROUND_NM = 40.0  # slower changes of brightness are left to bending, thickness and dirt

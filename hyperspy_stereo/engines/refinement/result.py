@@ -21,12 +21,10 @@ from hyperspy_stereo.engines.refinement.vectors import Vectors
 from hyperspy_stereo.engines.refinement.views import BandViews
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.runtime.progress import counted
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.runtime.threads import one_blas_thread
-from hyperspy_stereo.solvers import skip_if_solver_fails
 
-# Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
-# below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
-MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
+POOR_MATCH = 0.25  # explained fraction of the contrast, below which the fit changes nothing
 # Of a g.b and of a whole vector that are given. On the development half, about 0.9 are right.
 MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.75, 0.75
 
@@ -93,8 +91,7 @@ def refine_lines(
             stage()
 
     state = search.state
-    min_explained = POOR_MATCH if cores.cores.is_mirrored else MIN_EXPLAINED
-    applied = bool(fitted) and state.fit.explained > min_explained
+    applied = bool(fitted) and state.fit.explained >= POOR_MATCH
     lines, origins, doubted_joins = list(start), [], []
     returned = [replace(track, sideways=0 * track.sideways) for track in state.tracks]
     moves = [0 * track.depths for track in state.tracks]

@@ -12,7 +12,7 @@ from scipy.signal.windows import tukey
 
 from hyperspy_stereo.engines.tomography.cleaning import noise_sigma
 from hyperspy_stereo.engines.tomography.reconstruction import SLICES_AT_ONCE, TiltSeries, ray_matrix
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 
 MAX_WIDTH_PX = 96  # views are binned to this for reprojection
 N_SLICES, N_NOISE_SLICES = 12, 4

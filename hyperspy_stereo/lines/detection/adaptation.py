@@ -14,7 +14,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, check_calibration
 from hyperspy_stereo.lines.detection.network import Maps
-from hyperspy_stereo.neural.weights import ADAPTED
+from hyperspy_stereo.weights.weight_files import ADAPTED
 
 PREFIX = "adapted."  # of the names of the copy's tensors
 # Distances are root mean square differences of the logarithms of the encoder's mean activations.

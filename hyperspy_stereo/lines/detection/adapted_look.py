@@ -6,12 +6,12 @@ import warnings
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.lines.detection.enlarging import resample_lines
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised, scale_shape
 from hyperspy_stereo.lines.detection.scale import reduce_image
+from hyperspy_stereo.neural.tiles import in_tiles, resized
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 ENLARGEMENT = 1.5  # over the scale of the detector

@@ -10,7 +10,6 @@ from typing import Any, TypeVar
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import in_tiles
 from hyperspy_stereo.lines.detection.adaptation import Adaptation, split_state
 from hyperspy_stereo.lines.detection.detector_weights import (
     KIND,
@@ -25,7 +24,8 @@ from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.lines.detection.verdicts import Judge
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.dinov2 import MODEL, load_encoder
-from hyperspy_stereo.neural.weights import ENCODER, file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.neural.tiles import in_tiles
+from hyperspy_stereo.weights.weight_files import ENCODER, file_of, load_weights, restore, stamp_of
 
 Weights = DetectorWeights | str | os.PathLike | None
 Module = TypeVar("Module")

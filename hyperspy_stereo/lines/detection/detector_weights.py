@@ -11,7 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.neural.dinov2 import is_switched_off
-from hyperspy_stereo.neural.weights import read_info
+from hyperspy_stereo.weights.weight_files import read_info
 
 if TYPE_CHECKING:
     from hyperspy_stereo.training.detector.adapting import AdaptedDetector

@@ -8,8 +8,8 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.geometry.polyline import evenly, tangents
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.image.tiles import LIMITS, lines_back, resized
 from hyperspy_stereo.lines.tracing import trace_centre_lines
+from hyperspy_stereo.neural.tiles import LIMITS, lines_back, resized
 
 CREST_OFFSETS_PX = np.arange(-2.0, 2.1, 0.5)  # across a line, over which its centre is averaged
 DRAWING_STEP_PX = 0.7

@@ -14,9 +14,9 @@ import numpy as np
 from scipy import ndimage
 from scipy.special import expit
 
-from hyperspy_stereo.image.tiles import in_tiles
 from hyperspy_stereo.lines.detection.network import Network, load_shipped, normalised
 from hyperspy_stereo.neural.device import checked_device
+from hyperspy_stereo.neural.tiles import in_tiles
 
 WEIGHTS = "specimen-features-1"
 KIND = "features"

@@ -19,7 +19,6 @@ from hyperspy_stereo.image.ridge_detector import (
     check_image,
     ridge_probability,
 )
-from hyperspy_stereo.image.tiles import reduce_mask, resized
 from hyperspy_stereo.lines.detection.adapted_look import measure_likeness, with_adapted
 from hyperspy_stereo.lines.detection.area.valid_area import (
     exclude_invalid,
@@ -49,6 +48,7 @@ from hyperspy_stereo.lines.detection.polarity import (
     read_polarity,
 )
 from hyperspy_stereo.lines.detection.scale import Scale, check_scales, choose_scale, reduce_image
+from hyperspy_stereo.neural.tiles import reduce_mask, resized
 
 CONTEXT_FRACTION = 0.05  # of the image, that the detector sees around a region
 

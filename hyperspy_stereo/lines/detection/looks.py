@@ -13,10 +13,10 @@ from skimage.morphology import skeletonize
 from hyperspy_stereo.image.ground import levelled
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.image.smoothing import squared_distance
-from hyperspy_stereo.image.tiles import in_tiles, lines_back, resized
 from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.lines.detection.network import Maps, normalised, scale_shape
 from hyperspy_stereo.lines.detection.scale import MAX_SCALE
+from hyperspy_stereo.neural.tiles import in_tiles, lines_back, resized
 
 Window = tuple[slice, slice]
 

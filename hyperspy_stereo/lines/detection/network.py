@@ -12,7 +12,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.image.bad_pixels import LIMIT
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.neural.device import full_precision
-from hyperspy_stereo.neural.weights import load_weights, restore
+from hyperspy_stereo.weights.weight_files import load_weights, restore
 
 if TYPE_CHECKING:
     from torch import Tensor

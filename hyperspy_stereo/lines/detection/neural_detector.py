@@ -79,7 +79,7 @@ def unet_probability(
     ------
     ValueError
         If the image is not 2D, too small or not finite; an option is unknown; the weights cannot
-        be used (:func:`~hyperspy_stereo.neural.weights.load_weights` says why).
+        be used (:func:`~hyperspy_stereo.weights.weight_files.load_weights` says why).
     TypeError
         If the image is complex or not numeric, or `weights` is no name or path.
 

@@ -12,9 +12,9 @@ from scipy import ndimage
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly, runs
 from hyperspy_stereo.image.sampling import nearest_values
-from hyperspy_stereo.image.tiles import binned_maximum
 from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.tracing import trace_centre_lines
+from hyperspy_stereo.neural.tiles import binned_maximum
 
 PIECE_PX = 30.0  # at the scale of the detector
 # A doubt is like the log odds against a dislocation, but is not calibrated.

@@ -15,8 +15,8 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
-from hyperspy_stereo.image.tiles import resized
 from hyperspy_stereo.lines.detection.detector import Detector
+from hyperspy_stereo.neural.tiles import resized
 
 AUTOMATIC, DARK, BRIGHT = POLARITIES = ("auto", "dark", "bright")
 SAMPLE_SIDE_PX = 352  # of the part of an image that is judged

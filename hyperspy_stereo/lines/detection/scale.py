@@ -16,11 +16,11 @@ from skimage.morphology import skeletonize
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.noise.detail_limit import measure_detail_limit
 from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
-from hyperspy_stereo.image.tiles import binned, binned_maximum, reduce_mask, reduced
 from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.network import scale_shape
 from hyperspy_stereo.lines.detection.polarity import has_dark_details
+from hyperspy_stereo.neural.tiles import binned, binned_maximum, reduce_mask, reduced
 
 MAX_SCALE = 2.0  # that is tried without being asked for
 MIN_SCALE = 1 / 23

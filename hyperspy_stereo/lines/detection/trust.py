@@ -10,9 +10,9 @@ from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.smoothing import gaussian, squared_distance
-from hyperspy_stereo.image.tiles import unbinned
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.pieces import MAX_SURE_CLUTTER
+from hyperspy_stereo.neural.tiles import unbinned
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,6 @@ import numpy as np
 from scipy.special import expit
 
 from hyperspy_stereo.image.smoothing import gaussian
-from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.enlarging import resample_lines
 from hyperspy_stereo.lines.detection.network import normalised, scale_shape
@@ -25,6 +24,7 @@ from hyperspy_stereo.neural.dinov2 import (
     load_encoder,
     unfold_cells,
 )
+from hyperspy_stereo.neural.tiles import in_tiles, resized
 
 if TYPE_CHECKING:
     from hyperspy_stereo.neural.context_unet import ContextUNet

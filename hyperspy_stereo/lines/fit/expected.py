@@ -17,7 +17,6 @@ from hyperspy_stereo.lines.fit.depth import (
     line_start,
     stiffness,
 )
-from hyperspy_stereo.lines.fit.ignored import warn_of_ignored
 from hyperspy_stereo.lines.fit.refine import ALIGNED, with_parallax
 from hyperspy_stereo.lines.fit.reprojection import Projection
 
@@ -124,8 +123,6 @@ def expected_sigma(
     reference: tuple[float, float] = (0.0, 0.0),
     parallax_azimuth: float = 0.0,
     wander: tuple[float, float] = (0.3, 0.1),
-    shift_sigma: float | None = None,
-    rotation_sigma: float = 0.0,
 ) -> list[np.ndarray]:
     """Depth error of lines that a fit reaches at best, without data.
 
@@ -148,9 +145,7 @@ def expected_sigma(
         Standard deviation of the second difference (points 4 px apart) of depth, px; the second
         number has no effect.
     geometry, centre, reference, parallax_azimuth
-        As in ``fit_curves``.
-    shift_sigma, rotation_sigma
-        No effect, and warned of: errors of the views that look like depth are none by definition.
+        As in :class:`~hyperspy_stereo.lines.fit.Projection`.
 
     Returns
     -------
@@ -174,9 +169,6 @@ def expected_sigma(
     >>> bool(low[0][0] > high[0][0])
     True
     """
-    warn_of_ignored(
-        "expected_sigma", shift_sigma=shift_sigma is not None, rotation_sigma=rotation_sigma != 0
-    )
     theta = as_incidence(incidence)
     spread = np.asarray(noise, dtype=np.float64)
     if not np.all(spread > 0):

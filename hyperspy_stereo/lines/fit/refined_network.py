@@ -19,8 +19,8 @@ from hyperspy_stereo.lines.fit.refine import refine_lines
 from hyperspy_stereo.lines.fit.strips import flat_views
 from hyperspy_stereo.lines.fit.view_errors import find_view_errors
 from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.scan.rectified import inside_scan
-from hyperspy_stereo.solvers import skip_if_solver_fails
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines

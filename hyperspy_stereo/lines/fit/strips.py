@@ -73,20 +73,6 @@ def real_views(views: ArrayLike, number: int) -> np.ndarray:
     return images
 
 
-def counting_variance(view: np.ndarray) -> np.ndarray:
-    """Variance of each pixel if it grows with intensity, as counts do; its scale from the image."""
-    scale = float(np.nanmedian(view))
-    filled = np.where(np.isfinite(view), view, scale)
-    # Weights from the counts themselves would follow their noise: dark pixels count too much.
-    level = np.maximum(gaussian(filled / scale, 1.5).astype(np.float64), 1e-2) * scale
-    # Second differences along both axes: blind to planes and to edges along rows or columns.
-    mask = np.outer([1.0, -2.0, 1.0], [1.0, -2.0, 1.0])
-    rough = ndi.convolve(filled, mask, mode="nearest") / np.sqrt(level)
-    per_count = (1.4826 * float(np.median(np.abs(rough))) / 6.0) ** 2
-    # A view without noise would get infinite weight: 1e-4 of its level is finer than any camera.
-    return np.maximum(per_count * level, (1e-4 * scale) ** 2)
-
-
 def flat_views(views: ArrayLike | FlatViews, number: int, binning: int = 1) -> FlatViews:
     """Divide the surroundings out of views (V, H, W) of a number of incidences."""
     if isinstance(views, FlatViews):

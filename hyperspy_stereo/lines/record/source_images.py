@@ -9,9 +9,9 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.image.focal_series import FocalSeries
 from hyperspy_stereo.image.sampling import nearest_values, shifted_linearly
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
 
 LEVELS = 255  # in which probabilities are stored
 PLANE_STEP_PX, MAX_PLANES = 1.0, 16  # of parallax in the outermost view

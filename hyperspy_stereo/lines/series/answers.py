@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 # Probabilities among the candidates, for a line that is one true dislocation:
-MIN_SET_PROBABILITY = 0.8
+MIN_SET_PROBABILITY = 0.95
+MIN_DEPTHLESS_SET_PROBABILITY = 0.9  # extinctions alone are less sure of themselves
 MIN_CLASS_PROBABILITY = 0.75
 RELIABILITY = 0.96  # of a set or a class that has no rival
 TIE_RATIO = 0.5  # a set includes all vectors that are so probable against its last one
@@ -102,8 +103,8 @@ def list_answers(network: LineSet) -> list[Answer]:
             of_set = probability[line, chosen[0]]
             in_class = chosen[0]
         else:
-            allowed = np.flatnonzero(is_allowed[line])
-            chosen = allowed if is_depthless[line] and len(allowed) else _choose_set(relative)
+            wanted = MIN_DEPTHLESS_SET_PROBABILITY if is_depthless[line] else MIN_SET_PROBABILITY
+            chosen = _choose_set(relative, wanted, is_allowed[line])
             of_set = RELIABILITY * relative[chosen].sum()
             in_class = of_class.argmax()
 
@@ -113,7 +114,9 @@ def list_answers(network: LineSet) -> list[Answer]:
         elif roles[line] in LOOPS:
             basis = BY_HABIT
         answers[line] = Answer(uvw[chosen], float(of_set), basis=basis)
-        is_one_class = (classes[chosen] == classes[in_class]).all()
+        is_by_verdicts = is_depthless[line] and is_allowed[line].any()
+        possible = np.flatnonzero(is_allowed[line]) if is_by_verdicts else chosen
+        is_one_class = (classes[possible] == classes[in_class]).all()
         if is_one_class or of_class[in_class] >= MIN_CLASS_PROBABILITY:
             certainty = max(RELIABILITY * of_class[in_class], probability[line, in_class])
             answers[line] = answers[line]._replace(
@@ -137,11 +140,16 @@ def line_probabilities(network: LineSet, answers: list[Answer]) -> np.ndarray:
     return np.where(is_signed.any(axis=1), of_signed, probabilities)
 
 
-def _choose_set(probability: np.ndarray) -> np.ndarray:
-    """Return the indices of the fewest vectors that are probable together, and of their ties."""
+def _choose_set(probability: np.ndarray, wanted: float, is_allowed: np.ndarray) -> np.ndarray:
+    """Return the indices of the fewest vectors that are probable together, and of their ties.
+
+    A set has at least two, as a single one would be an assignment, and all that the verdicts allow.
+    """
     ranked = np.argsort(-probability, kind="stable")
-    last = ranked[np.argmax(np.cumsum(probability[ranked]) >= MIN_SET_PROBABILITY)]
-    return ranked[probability[ranked] >= TIE_RATIO * probability[last]]
+    n_needed = 1 + np.argmax(np.cumsum(probability[ranked]) >= wanted)
+    last = ranked[: max(n_needed, 2)][-1]
+    is_chosen = (probability > 0) & (probability >= TIE_RATIO * probability[last])
+    return ranked[(is_chosen | is_allowed)[ranked]]
 
 
 def label_vectors(answer: Answer, frame: CrystalFrame | None) -> list[str]:

@@ -89,6 +89,8 @@ class SeriesMetadata:
     are_indices_typed = Entry[bool | None](None, "whether the user chose among equal indexings")
     reindexed = Entry[Integers]((), "images whose indices were changed to fit all angles")
     are_indices_refuted = Entry[bool](False, "without tilts: whether no one indexing fits")
+    rival_g = Entry[Integers]((), "without tilts: all indices in each other plausible reading")
+    is_twin_open = Entry[bool](False, "whether the crystal's twin fits the reflections as well")
     pattern_names = Entry[Texts]((), "the pattern of each image")
     pattern_rotation = Entry[float | None](None, "from pattern to image")
     are_patterns_flipped = Entry[bool](False, "whether their rows were reversed before that")
@@ -133,8 +135,7 @@ class SeriesMetadata:
 
     # What was concluded.
     min_probability = Entry[float](0.0, "from which a vector is given")
-    estimated_recall = Entry[float | None](None, "for scans")
-    estimated_precision = Entry[float](0.0, "for scans")
+    quality = Entry[float](1.0, "for scans: the mean probability of the fitted vectors")
     coverage = Entry[float](1.0, "fraction of the detected lines that the network contains")
     confirmation = Entry[float | None](None, "fraction of its length that shows in three images")
     found_fraction = Entry[float | None](None, "of all lines, as estimated")

@@ -21,7 +21,7 @@ HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; n
 AXIS_WEIGHTS = np.array([1, 1, 0.3])  # of x, y and z in a direction, as depths are less certain
 MAX_CROSSING_TURN_DEG = 20.0  # nine in ten stretches of fitted lines turn by less
 MAX_RESOLVED_ARMS = 4  # of a junction in micrographs; more belong to several nodes
-MIN_RESOLVED_PROBABILITY = 0.75  # of such a junction
+MIN_RESOLVED_PROBABILITY = 0.9  # below it, a fifth or more of the junctions are false
 UNRESOLVED = "unresolved"
 
 
@@ -72,10 +72,11 @@ def find_nodes(network: LineSet) -> list[Node]:
 
 
 def is_unresolved(network: LineSet, point: int, n_arms: int) -> bool:
-    """Return whether micrographs leave open if the arms of the node at a point join, or how."""
-    if network.series is None or n_arms <= 2 or not is_by_geometry(network):
+    """Return whether a series leaves open if the arms of the node at a point join, or how."""
+    if network.series is None or n_arms <= 2:
         return False
-    return n_arms > MAX_RESOLVED_ARMS or network.series.junctions[point] < MIN_RESOLVED_PROBABILITY
+    is_knot = n_arms > MAX_RESOLVED_ARMS and is_by_geometry(network)
+    return is_knot or network.series.junctions[point] < MIN_RESOLVED_PROBABILITY
 
 
 def find_crossings(network: LineSet) -> np.ndarray:

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_INDEX_ERROR = 1e-4  # of two candidates that are opposite
-MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast; nine in ten are then right
+MIN_PROBABILITY = 0.8  # of a vector that images give by default; over nine in ten are then right
+MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast, whatever the user asks of ±b
 ALL = slice(None)
 
 

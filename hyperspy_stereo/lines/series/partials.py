@@ -53,13 +53,18 @@ def find_partials(network: LineSet, faults: Sequence[Finding]) -> np.ndarray:
     is_partial = line_roles(network) == Role.PARTIAL
     if not (faults and is_partial.any()):
         return np.zeros_like(is_partial)
+    lines = network.split_by_line(network.points_in_scan)
+    working_pixel = measure_working_pixel(network)
+    is_bounding = [find_bounding_lines(lines, fault, working_pixel) for fault in faults]
+    return is_partial & np.any(is_bounding, axis=0)
+
+
+def measure_working_pixel(network: LineSet) -> float:
+    """Return the pixel in which the lines of a series were detected, in px of its first image."""
     metadata = SeriesMetadata(network)
     assert metadata.binning is not None and metadata.working_pixel_nm is not None
     given_pixel = series_of(network).steps[0] / metadata.binning[0]
-    lines = network.split_by_line(network.points_in_scan)
-    working_pixel = metadata.working_pixel_nm / given_pixel
-    is_bounding = [find_bounding_lines(lines, fault, working_pixel) for fault in faults]
-    return is_partial & np.any(is_bounding, axis=0)
+    return float(metadata.working_pixel_nm / given_pixel)
 
 
 def find_confirmed_partials(network: LineSet) -> np.ndarray:

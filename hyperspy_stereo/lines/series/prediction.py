@@ -9,6 +9,7 @@ from dataclasses import dataclass, fields, replace
 import numpy as np
 
 from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 
 CHECK = "The cross-validation"  # begins a warning
@@ -255,4 +256,4 @@ def warn_if_mispredicted(prediction: Prediction | None, names: Sequence[str]) ->
         "directions count clockwise, and that the holder's axis, angles and signs are right.",
         "Look at plot_agreement() before you use the result.",
     ]
-    warnings.warn(" ".join(sentences), CalibrationWarning, stacklevel=3)
+    warnings.warn(Doubt.VIEWS_UNFIT.flag(" ".join(sentences)), CalibrationWarning, stacklevel=3)

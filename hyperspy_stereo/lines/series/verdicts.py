@@ -57,6 +57,22 @@ def line_verdicts(network: LineSet) -> np.ndarray:
     return np.where(by_hand == NO_VERDICT, measured_verdicts(network), by_hand)
 
 
+def read_visibility(network: LineSet) -> np.ndarray:
+    """Return 1 (n_lines, S) where an image shows a line, -1 where it does not, and else 0.
+
+    Verdicts are unclear where images of one g disagree, so the detector decides there.
+    """
+    verdicts = line_verdicts(network)
+    detected = series_of(network).visibility
+    starts = np.searchsorted(network.line_index, range(network.n_lines))
+    n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
+    means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
+    is_unclear = verdicts == Verdict.UNCLEAR
+    is_shown = np.isin(verdicts, SHOWN) | (is_unclear & (means >= MIN_DETECTED_VISIBLE))
+    is_hidden = np.isin(verdicts, EXTINCT) | (is_unclear & (means < MIN_DETECTED_RESIDUAL))
+    return is_shown.astype(int) - is_hidden
+
+
 def overruled(network: LineSet) -> np.ndarray:
     """Return which verdicts (n_lines, S) were given by hand."""
     return verdicts_by_hand(network) != NO_VERDICT

@@ -12,9 +12,9 @@ from itertools import product
 import numpy as np
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.image.focal_series import FocalSeries
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles.detection.ground import spread_of
-from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
 
 MAX_DEPTH_RADII = 12.0  # beyond it, the width of each detector blurs a particle away
 DEPTH_STEP_RADII = 0.6

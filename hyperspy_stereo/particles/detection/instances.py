@@ -10,7 +10,7 @@ from scipy import ndimage as ndi
 from scipy import sparse
 from scipy.special import expit
 
-from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.neural.tiles import resized
 from hyperspy_stereo.particles.detection.unet_maps import (
     FLOW_X,
     FLOW_Y,

@@ -9,7 +9,7 @@ from numpy.typing import NDArray
 from scipy import ndimage
 
 from hyperspy_stereo.image.ground import flattened
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles import kernels
 from hyperspy_stereo.particles.detection import ground
 from hyperspy_stereo.particles.detection.scale import (

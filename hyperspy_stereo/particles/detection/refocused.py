@@ -32,6 +32,7 @@ from hyperspy_stereo.particles.profile import (
     profile_table,
     template,
 )
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 
 MIN_VIEWS = 3  # two views cannot tell a particle from the crossing of two others
@@ -461,9 +462,12 @@ def _check_directions(views: Views, radius: float) -> None:
         evidence.append(np.sum(np.maximum(spots[:, 3], 0) ** 2))
     if max(evidence) > MAX_FOCUS_GAIN * evidence[0] + 3 * threshold**2:
         warnings.warn(
-            "The particles do not fit the directions of the views: rotated or mirrored ones bring "
-            "them into better focus. Particles are missed and depths are wrong: see azimuths=... "
-            "of StereoPair.from_segments(), set_incidence(), or calibrate_rotation() of a scan.",
+            Doubt.VIEWS_UNFIT.flag(
+                "The particles do not fit the directions of the views: rotated or mirrored ones "
+                "bring them into better focus. Particles are missed and depths are wrong: see "
+                "azimuths=... of StereoPair.from_segments(), set_incidence(), or "
+                "calibrate_rotation() of a scan."
+            ),
             CalibrationWarning,
             stacklevel=6,
         )

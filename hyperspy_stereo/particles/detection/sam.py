@@ -11,7 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 from scipy import ndimage
 
-from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.neural.tiles import resized
 from hyperspy_stereo.particles.detection.masks import (
     Mask,
     is_background,

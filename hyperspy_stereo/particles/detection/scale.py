@@ -12,7 +12,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.ground import flattened
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles import kernels
 from hyperspy_stereo.particles.detection import ground, texture
 from hyperspy_stereo.particles.detection.spots import peaks, strongest

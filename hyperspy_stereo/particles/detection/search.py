@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.image.ground import flattened
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles import kernels
 from hyperspy_stereo.particles.detection import ground, texture
 from hyperspy_stereo.particles.detection.spots import peaks

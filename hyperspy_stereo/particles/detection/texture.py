@@ -6,7 +6,7 @@ import numpy as np
 from numpy.typing import NDArray
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.image.tiles import binned
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.particles.detection import ground
 from hyperspy_stereo.particles.profile import ParticleShape, template
 

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import in_tiles, resized
-from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.neural.tiles import in_tiles, resized
 from hyperspy_stereo.particles.detection.instances import (
     Candidates,
     candidates_of,
     choose_particles,
 )
 from hyperspy_stereo.particles.detection.unet_maps import unet_input
+from hyperspy_stereo.weights.weight_files import file_of, load_weights, restore, stamp_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.neural.unet import ResidualUNet

@@ -236,13 +236,14 @@ def fitted_law(
     left = (off - explained).sum() / (explained**2).sum()
     if (off / np.maximum(explained, 1.0)).mean() > 3 and left > 0.03:
         warnings.warn(
-            "The deconvolved g(r) is unreliable here: pairs of one distance lie in some directions "
+            "The deconvolved g(r) is withheld here: pairs of one distance lie in some directions "
             "far more often than in others, as in one ordered domain or an unevenly filled slab, "
             "but the fit takes all directions as alike. Use g(r) as found, or combine fields of "
             "view whose domains lie differently (RadialDistribution.combine).",
             UserWarning,
             stacklevel=3,
         )
+        coefficients = np.full(len(coefficients), np.nan)
     return LogSpline(knots, coefficients, np.linalg.inv(hessian))
 
 

@@ -17,13 +17,13 @@ from matplotlib.colors import Normalize, is_color_like, to_rgba, to_rgba_array
 from matplotlib.lines import Line2D
 from matplotlib.transforms import offset_copy
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.crystallography.metallurgy.character import measure_character
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers, list_classes
 from hyperspy_stereo.lines.series.depthless import NO_DEPTH, has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import depths_to_show
 from hyperspy_stereo.plotting.annotated.palette import RARE_COLOURS, colour_of_vector
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
 

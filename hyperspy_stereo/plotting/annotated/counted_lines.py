@@ -12,8 +12,8 @@ from matplotlib.colors import to_rgb
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
-from hyperspy_stereo.image.tiles import binned
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.plotting.overlay import scale_bar, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO
 

@@ -16,6 +16,7 @@ from matplotlib.path import Path
 from matplotlib.patheffects import withStroke
 from matplotlib.transforms import Affine2D, Bbox, IdentityTransform
 
+from hyperspy_stereo.crystal.indices import plane_text, vector_text
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import titles_of
 from hyperspy_stereo.lines.series.depthless import has_depths
@@ -39,7 +40,6 @@ from hyperspy_stereo.plotting.overlay import (
     show_refocused,
     show_series_image,
 )
-from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

@@ -12,8 +12,8 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Circle
 from matplotlib.patheffects import withStroke
 
+from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.image.peaks import far_from_earlier
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, plain_style
 
 PANEL_INCH = 2.9

@@ -9,9 +9,9 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from scipy import ndimage
 
+from hyperspy_stereo.crystal.indices import plane_text, vector_text
 from hyperspy_stereo.geometry.polyline import evenly, tangents
 from hyperspy_stereo.plotting.report.match import SMOOTHING_PX
-from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 
 if TYPE_CHECKING:

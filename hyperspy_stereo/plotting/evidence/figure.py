@@ -11,6 +11,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.rows import Row, collect_rows, list_footnotes
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, list_named_lines
@@ -25,7 +26,6 @@ from hyperspy_stereo.plotting.evidence.row import (
     text_size,
     write_verdict,
 )
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.style import CellFigure
 
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from matplotlib.axes import Axes
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.crystallography.metallurgy.character import (
     MAX_SCREW_DEG,
     MIN_EDGE_DEG,
@@ -16,7 +17,6 @@ from hyperspy_stereo.crystallography.metallurgy.glide import frame_with_planes
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.plotting.annotated.colouring import draw_legend
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal
 

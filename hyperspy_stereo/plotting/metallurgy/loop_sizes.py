@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.lines.series.answers import UNDECIDED
 from hyperspy_stereo.plotting.annotated.colouring import CLASS_COLOURS, UNSURE_COLOUR
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, chart_axes, literal
 
 if TYPE_CHECKING:

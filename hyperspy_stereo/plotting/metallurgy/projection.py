@@ -15,13 +15,12 @@ from numpy.typing import ArrayLike
 from scipy.linalg import null_space
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystal.indices import as_fractions, plane_label
+from hyperspy_stereo.crystal.indices import as_fractions, plane_label, plane_text, vector_text
 from hyperspy_stereo.crystallography.metallurgy.glide import frame_with_planes, plane_normal
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_legend
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal
 
 if TYPE_CHECKING:

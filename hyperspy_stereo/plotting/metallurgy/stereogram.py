@@ -10,7 +10,7 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Circle
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.crystal.indices import plane_label, plane_text
 from hyperspy_stereo.crystallography.metallurgy.dislocations import Dislocation, Pieces
 from hyperspy_stereo.crystallography.metallurgy.glide import (
     frame_with_planes,
@@ -25,7 +25,6 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE_COLOUR, colouring_of, draw_legend
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.network_charts import stereographic
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes
 
 if TYPE_CHECKING:

@@ -9,8 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import anywidget
+import ipyvolume
 import numpy as np
+import pythreejs as three
 import traitlets
+from bqplot.scales import LinearScale
 from ipywidgets import Widget, widget_serialization
 from matplotlib.colors import to_rgba_array
 from matplotlib.font_manager import FontProperties, findfont
@@ -30,18 +33,6 @@ from hyperspy_stereo.plotting.scene import (
     rectangle,
     to_y_up,
 )
-
-try:
-    import ipyvolume
-    import pythreejs as three
-    from bqplot.scales import LinearScale
-except ImportError as error:
-    missing = error.name or "what the message above names"
-    raise ImportError(
-        f"The interactive figure needs ipyvolume, which does not start without {missing}: pip "
-        "install ipyvolume ipython_genutils six, then restart the kernel (after a failed "
-        'import it stays broken). Without it use plot(backend="matplotlib") or save_html.'
-    ) from error
 
 # A text is drawn on a square whose side is this many line heights.
 TEXT_SIDE = 6.0

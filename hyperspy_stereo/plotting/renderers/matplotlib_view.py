@@ -19,8 +19,8 @@ from PIL.PngImagePlugin import PngInfo
 from scipy import ndimage
 from skimage.transform import estimate_transform, warp
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.files.kinds import PICTURE_MARK
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Picture, Scene, from_y_up, pixels_of
 from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png_of
 

@@ -17,9 +17,9 @@ from matplotlib.font_manager import FontProperties
 from matplotlib.lines import Line2D
 from matplotlib.transforms import Affine2D, ScaledTranslation
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, LineLabels, place_axis_names
 from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.style import literal
 

@@ -10,13 +10,13 @@ import numpy as np
 from matplotlib.axes import Axes
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS, Agreement
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
 

@@ -8,8 +8,8 @@ import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.collections import LineCollection
 
+from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, CellFigure, plain_style
 
 if TYPE_CHECKING:

@@ -10,6 +10,7 @@ from matplotlib import rc_context
 from matplotlib.figure import Figure, SubFigure
 from matplotlib.lines import Line2D
 
+from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.lines.series.record import reflection_labels, series_of
@@ -21,7 +22,6 @@ from hyperspy_stereo.plotting.evidence.row import draw_crop, write_verdict
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.matplotlib_view import draw_scene
 from hyperspy_stereo.plotting.report.comparison import draw_side_view
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Camera
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy.ndimage import gaussian_filter
 
+from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.plotting.overlay import scale_bar
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import CellFigure, plain_style
 
 if TYPE_CHECKING:

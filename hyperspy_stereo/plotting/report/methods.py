@@ -294,13 +294,16 @@ def _selection(stereo: dict[str, Any], series: SeriesMetadata, units: str) -> li
         halves = (
             "Points that two halves of the electrons did not both show got half the confidence."
         )
-        return [
-            f"{traced}.",
-            *([] if stereo["Detection"].get("read") == "segments" else [halves]),
-            f"By a calibration on simulated scans, {settings['estimated_recall']:.0%} of the "
-            "visible length was estimated to be found at the correct depth, and "
-            f"{settings['estimated_precision']:.0%} of the traced points to be right.",
-        ]
+        sentences = [f"{traced}."]
+        if stereo["Detection"].get("read") != "segments":
+            sentences.append(halves)
+        if settings["estimated_recall"] is not None:
+            sentences.append(
+                f"By a calibration on simulated scans, {settings['estimated_recall']:.0%} of the "
+                "visible length was estimated to be found at the correct depth, and "
+                f"{settings['estimated_precision']:.0%} of the traced points to be right."
+            )
+        return sentences
     fraction = settings.get("min_confirmed_fraction")
     part = "most" if fraction is None else f"at least {fraction:.0%}"
     return [

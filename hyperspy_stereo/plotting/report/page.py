@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.indices import bar_indices_in_html
 from hyperspy_stereo.crystallography.evidence_table.rows import FOOTNOTES
 from hyperspy_stereo.crystallography.metallurgy.glide import UNKNOWN
 from hyperspy_stereo.files import kinds
@@ -43,7 +44,6 @@ from hyperspy_stereo.plotting.report.findings import (
 )
 from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
-from hyperspy_stereo.plotting.report.miller import bar_indices_in_html
 from hyperspy_stereo.records.summaries import html_table
 from hyperspy_stereo.runtime.progress import running_clock
 

@@ -12,6 +12,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patheffects import withStroke
 
+from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
@@ -23,7 +24,6 @@ from hyperspy_stereo.lines.series.prediction import (
 from hyperspy_stereo.lines.series.record import Series, series_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.overlay import show_series_image
-from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:

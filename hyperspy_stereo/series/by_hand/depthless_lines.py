@@ -14,7 +14,7 @@ from hyperspy_stereo.engines.multiview.result.assembly import judge_on_images, p
 from hyperspy_stereo.engines.multiview.result.of_tracks import SIGMA_PER_THICKNESS, follow_in_foil
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, PosedImages
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
+from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
@@ -74,7 +74,7 @@ def follow_changed_lines(
     verdicts, margins = judge_on_images(
         network, network.split_by_line(points), recordings, visibility, offsets, trust
     )
-    probability = weigh_extinctions(margins, series.reflections, series.candidates)
+    probability = weigh_depthless(network, margins)
 
     def update(of_points: np.ndarray, of_lines: np.ndarray) -> np.ndarray:
         updated = of_points.copy()

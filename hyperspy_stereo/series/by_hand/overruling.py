@@ -7,11 +7,11 @@ from dataclasses import replace
 import numpy as np
 from scipy.spatial.distance import cdist
 
-from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
+from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, Series, choices_of, series_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     SHOWN,
@@ -58,7 +58,7 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
     for line in np.flatnonzero((by_hand != verdicts_by_hand(network)).any(axis=1)):
         points = np.flatnonzero(network.line_index == line)
         if is_depthless[line]:  # nothing but its extinctions tells its vectors apart
-            revised = _revise_depthless(original[points[0]], series, measured[line], by_hand[line])
+            revised = _revise_depthless(original[points[0]], network, measured[line], by_hand[line])
         else:
             revised = _revise(original[points[0]], network, measured[[line]], by_hand[[line]])
         revised = revised * ~is_hidden
@@ -81,7 +81,7 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
 
 
 def _revise_depthless(
-    probability: np.ndarray, series: Series, measured: np.ndarray, by_hand: np.ndarray
+    probability: np.ndarray, network: DislocationNetwork, measured: np.ndarray, by_hand: np.ndarray
 ) -> np.ndarray:
     """Return the `probability` (K,) of a line without a depth, after verdicts (S,) by hand."""
     is_overruled = by_hand != NO_VERDICT
@@ -91,7 +91,7 @@ def _revise_depthless(
     verdicts = np.where(is_overruled, by_hand, measured)
     signs = np.select([np.isin(verdicts, SHOWN), np.isin(verdicts, EXTINCT)], [1, -1])
     margins = signs * np.where(is_overruled, BY_HAND_LOG_ODDS, -np.log(MISJUDGED_ODDS))
-    return weigh_extinctions(margins[None], series.reflections, series.candidates)[0]
+    return weigh_depthless(network, margins[None])[0]
 
 
 def _revise(

@@ -22,7 +22,7 @@ from hyperspy_stereo.engines.joint_fit.moves.ends import settle_arm
 from hyperspy_stereo.engines.joint_fit.moves.geometry import fit_courses
 from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
 from hyperspy_stereo.engines.joint_fit.result.image_calibration import image_calibration
-from hyperspy_stereo.engines.joint_fit.result.probabilities import vector_probabilities
+from hyperspy_stereo.engines.joint_fit.result.probabilities import temper, vector_probabilities
 from hyperspy_stereo.engines.joint_fit.result.segments import Segment, find_given
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit, posed_images_of
 from hyperspy_stereo.engines.joint_fit.topology.fixed_nodes import choose_vectors
@@ -55,10 +55,10 @@ from hyperspy_stereo.lines.series.verdicts import (
     verdicts_by_hand,
 )
 from hyperspy_stereo.runtime.progress import counted
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.solvers import skip_if_solver_fails
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
 MAX_EXTENSION_NM = 6.0  # of an end towards a face; more would restore what the user has cut off
@@ -303,6 +303,8 @@ def _describe_arms(
     cores = state.scans[0].cores
     calibration = image_calibration() if cores is None else cores.cores.calibration
     probability = vector_probabilities(state, evidence, calibration, is_fixed)
+    has_texture = SeriesMetadata(before).registered_by == "texture"
+    probability = temper(probability, calibration, has_texture)
     for number, arm in enumerate(state.arms):
         # The series has chosen one vector on both sides of a touch; here each side stands alone.
         earlier = series.probability[stretches[number].points[0]]

@@ -31,9 +31,12 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.reconstruction import warn_of_placement
 from hyperspy_stereo.engines.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
+from hyperspy_stereo.engines.multiview.visibility.twins import TWIN_WARNING
 from hyperspy_stereo.engines.refinement.image_model import ImageModel
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.solvers import is_solver_failure
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
     note_microscope,
@@ -41,14 +44,11 @@ from hyperspy_stereo.series.micrographs.record import (
 )
 from hyperspy_stereo.series.reading.conditions import MIN_CONVERGENCE_MRAD
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.solvers import is_solver_failure
 
 STAGES = ("Registering the surfaces", "Fitting the contrast")
-# Few vectors from images reach the threshold of scans, which would withhold many right ones.
-MIN_PROBABILITY = 0.5
 # Relative standard deviations on the development areas.
 THICKNESS_ERROR_BY_TEXTURE = 0.05
-THICKNESS_ERROR_BY_LINES = 0.4  # widened, as an independent area erred by 75 %
+THICKNESS_ERROR_BY_LINES = 0.4  # lines alone can make a foil twice too thick
 LENGTH_ERROR = 0.16
 # Fractions below which a result warns.
 MIN_EXPLAINED = 0.3  # of the contrast
@@ -57,12 +57,6 @@ MIN_CONFIRMATION = 0.5  # of the length, that three images show
 REQUIREMENTS = (
     'The fit of the contrast needs images of the mode "BF-STEM" under at least two reflections, '
     "and their convergence_angle in mrad."
-)
-TWIN_WARNING = (
-    "The acquisition parameters fit the crystal and its twin about the zone axis alike. The "
-    "orientation in which more lines are screws or lie in glide planes was chosen, but the indices "
-    "of vectors and planes may be the twin's. A reflection from a second zone decides, and so do "
-    "indices with the signs of the Kikuchi pattern."
 )
 
 
@@ -145,7 +139,9 @@ def as_network(
     steps = [image.step for image in area.images]
     record["binning"] = np.rint(np.divide(steps, record["pixel_size_nm"])).astype(int)
     parts = [image.intensity[part.box] for image, part in zip(area.images, fit.parts, strict=True)]
-    segments = list_segments(state, fit.evidence, calibration, record["min_probability"], parts)
+    segments = list_segments(
+        state, fit.evidence, calibration, record["min_probability"], parts, bool(fit.has_face.any())
+    )
     for points, sigma, confidence, _ in fit.unexplained:
         segments.append(Segment.without_vector(state, points, sigma, np.array(confidence)))
 
@@ -178,6 +174,7 @@ def _describe_fit(fit: ImageFit) -> dict[str, Any]:
         "registered_by": "texture" if fit.has_face.any() else "lines",
         "is_texture_removed": fit.is_texture_removed,
         "courses": "contrast",
+        "is_twin_open": bool(fit.area.orientations.open_rivals),
         "thickness_nm": thickness,
         "thickness_error_nm": error * thickness,
         "length_error": LENGTH_ERROR,
@@ -198,8 +195,9 @@ def _warn_of_doubts(fit: ImageFit, record: SeriesMetadata) -> None:
     if not fit.has_face.any():
         warnings.warn(
             "The surfaces of the foil show no texture, so that only the lines give the shifts and "
-            "the thickness. Depths, density and Burgers vectors are less certain. A higher dose "
-            "may show the texture, and a measured foil_thickness corrects the density.",
+            "the thickness. Depths and density are less certain, and the lines get sets of Burgers "
+            "vectors. A higher dose may show the texture, and a measured foil_thickness corrects "
+            "the density.",
             ImageQualityWarning,
             stacklevel=3,
         )

@@ -25,9 +25,10 @@ from hyperspy_stereo.engines.multiview.result.of_geometry import (
 from hyperspy_stereo.engines.multiview.specimen.survey import Survey, read_views
 from hyperspy_stereo.engines.multiview.validation import check_by_prediction, predict_folds
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
-from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import warn_of_threading_lines
-from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
+from hyperspy_stereo.engines.multiview.visibility.twins import TWIN_WARNING, choose_twin
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
@@ -36,7 +37,11 @@ from hyperspy_stereo.series.micrographs.record import (
     note_microscope,
     select_images,
 )
-from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
+from hyperspy_stereo.series.micrographs.surveying import (
+    end_at_boundary,
+    survey_specimen,
+    warn_of_findings,
+)
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 STAGE = "Checking the lines"
@@ -44,11 +49,6 @@ STAGE = "Checking the lines"
 MIN_THICKNESS_ERROR = 0.08
 THICKNESS_ERROR_OF_ONE_LINE = 0.7
 MIN_COVERAGE = 0.5  # fraction of the detected curves, below which a result warns
-TWIN_WARNING = (
-    "The acquisition parameters fit the crystal and its twin about the zone axis alike, so that "
-    "the indices of vectors and planes may be the twin's. A reflection from a second zone decides, "
-    "and so do indices with the signs of the Kikuchi pattern."
-)
 
 
 def finish_geometry(
@@ -78,6 +78,7 @@ def finish_geometry(
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
         "min_probability": MIN_PROBABILITY,
+        "is_twin_open": bool(placed.open_rivals),
         **select_images(record, geometry.images, geometry.notes_of),
         **describe_reflections(placed.foils, beam_directions(geometry.cameras)),
         "thickness_error_nm": np.hypot(MIN_THICKNESS_ERROR, of_few_lines)
@@ -101,6 +102,7 @@ def finish_geometry(
     is_mirrored = placed.contradicts_holder
     prediction = check_by_prediction(geometry, is_mirrored, has_known_poses, survey.geometry, folds)
     add_prediction(network, posed, prediction)
+    end_at_boundary(network)
     note_found_length(network, includes_depthless)
     note_microscope(network)
     warn_of_foreign_lines(network)

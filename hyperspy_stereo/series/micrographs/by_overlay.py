@@ -31,26 +31,27 @@ from hyperspy_stereo.engines.multiview.result.of_survey import place_findings
 from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_segments
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import read_views
+from hyperspy_stereo.engines.multiview.visibility.extinctions import allow_for_rivals
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import (
-    EXTINCT,
-    MIN_DETECTED_RESIDUAL,
-    MIN_DETECTED_VISIBLE,
-    SHOWN,
-    Verdict,
     group_reflections,
-    line_verdicts,
+    read_visibility,
 )
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
-from hyperspy_stereo.series.micrographs.surveying import survey_specimen, warn_of_findings
+from hyperspy_stereo.series.micrographs.surveying import (
+    end_at_boundary,
+    survey_specimen,
+    warn_of_findings,
+)
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
-MIN_PROBABILITY = 0.75  # of a vector that is given, by default
+VERDICT_LOG_ODDS = 3.0  # of a usual verdict
 ADVISED_TILT_DEG = 15
 OBSTACLE = "the images have no tilts"
 
@@ -98,6 +99,7 @@ def reconstruct_planar(
         lines = assemble_on_images(template, segments, candidates, posed, None, findings)
         network = DislocationNetwork._of(drop_unseen_lines(lines))
         _share_among_placed(network, posed, is_placed)
+        end_at_boundary(network)
     note_microscope(network)
     _check_indices(network, replace(notes, g=notes.g * is_placed[:, None]), crystal)
     warn_of_foreign_lines(network)
@@ -107,18 +109,28 @@ def reconstruct_planar(
 
 
 def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) -> None:
-    """Warn if the reflections may be of different indexings; refuted ones give no vectors."""
-    series = network.series
-    assert series is not None
-    objection = object_to_indices(notes, crystal, series.candidates, _read_visibility(network))
+    """Keep only the vectors on which all plausible readings of the indices agree, and say why."""
+    series = series_of(network)
+    visibility = read_visibility(network)
+    objection = object_to_indices(notes, crystal, series.candidates, visibility)
     if objection is None:
         return
     if objection.is_refuted:
-        network.series = replace(series, probability=np.zeros_like(series.probability))
+        probability = np.zeros_like(series.probability)
         SeriesMetadata(network).note(are_indices_refuted=True)
         opening = "The lines get no Burgers vectors, as the reflections do not fit one indexing"
     else:
-        opening = "The Burgers vectors are wrong if the reflections are not of one indexing"
+        rivals = np.where(notes.has_g[:, None], objection.rivals, series.reflections)
+        SeriesMetadata(network).note(rival_g=rivals.astype(int).ravel().tolist())
+        firsts = np.searchsorted(network.line_index, range(network.n_lines))
+        margins = VERDICT_LOG_ODDS * visibility
+        of_lines = allow_for_rivals(series.probability[firsts], network, margins)
+        probability = of_lines[network.line_index].astype(np.float32)
+        opening = (
+            "The reflections may not be of one indexing, so the lines get only the Burgers vectors "
+            "on which all plausible readings agree"
+        )
+    network.series = replace(series, probability=probability)
     warnings.warn(
         f"{opening}: {objection.cause}. Without tilts, each g must have the order and the signs "
         "of its indices as in one indexed pattern, such as 002, 1-11 and 2-20, and not those of "
@@ -126,22 +138,6 @@ def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) 
         CalibrationWarning,
         stacklevel=4,
     )
-
-
-def _read_visibility(network: DislocationNetwork) -> np.ndarray:
-    """Return 1 (L, S) where an image shows a line, -1 where it does not, and else 0.
-
-    Verdicts are unclear where images of one g disagree, so the detector decides there.
-    """
-    verdicts = line_verdicts(network)
-    detected = series_of(network).visibility
-    starts = np.searchsorted(network.line_index, range(network.n_lines))
-    n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
-    means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
-    is_unclear = verdicts == Verdict.UNCLEAR
-    is_shown = np.isin(verdicts, SHOWN) | (is_unclear & (means >= MIN_DETECTED_VISIBLE))
-    is_hidden = np.isin(verdicts, EXTINCT) | (is_unclear & (means < MIN_DETECTED_RESIDUAL))
-    return is_shown.astype(int) - is_hidden
 
 
 def _list_perfect_vectors(crystal: Crystal) -> np.ndarray:

@@ -11,7 +11,7 @@ from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
+from hyperspy_stereo.engines.joint_fit.reflections import reflection_label
 from hyperspy_stereo.engines.multiview.recorded import ImageSet
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.signals.results.network import DislocationNetwork

@@ -16,8 +16,6 @@ from hyperspy_stereo.engines.joint_fit.images.registering import Registration, r
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
-from hyperspy_stereo.engines.multiview.visibility.naming import MIN_PROBABILITY
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
@@ -26,6 +24,7 @@ from hyperspy_stereo.records.doubts import reword
 from hyperspy_stereo.records.warning_classes import WarningLog, set_warnings, warnings_of
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs import by_contrast
 from hyperspy_stereo.series.reading import conditions
@@ -117,8 +116,6 @@ def _record_of_region(
     """Return the record of a field with the arguments of the fit."""
     recorded = SeriesMetadata(network).to_dict()
     record = {key: value for key, value in recorded.items() if key not in OF_GEOMETRY}
-    if record["min_probability"] == MIN_PROBABILITY:  # the fit has a default of its own
-        del record["min_probability"]
     if roi is not None:
         record["roi"] = describe_roi(roi)
     if convergence_angle is not None:

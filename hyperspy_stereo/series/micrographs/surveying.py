@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import compress
 from typing import Any
@@ -14,6 +15,7 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.multiview.geometry import Geometry
 from hyperspy_stereo.engines.multiview.result.of_tracks import follow_in_foil
+from hyperspy_stereo.engines.multiview.specimen.grains import find_grain_boundary
 from hyperspy_stereo.engines.multiview.specimen.habits import Habits
 from hyperspy_stereo.engines.multiview.specimen.survey import (
     Survey,
@@ -29,9 +31,12 @@ from hyperspy_stereo.lines.series.findings import (
     Kind,
     Role,
     line_roles,
+    list_sheets,
     measure_fraction_aside,
     measure_set_aside,
 )
+from hyperspy_stereo.lines.series.partials import assign_roles, measure_working_pixel
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -86,6 +91,28 @@ def _classify_curves(view: LineView, device: str | None) -> list[np.ndarray]:
     return list(compress(pieces.paths, is_artefact))
 
 
+def end_at_boundary(network: DislocationNetwork) -> None:
+    """Take their vectors from the lines beyond a boundary that no fringes have betrayed."""
+    if any(sheet.kind == Kind.BOUNDARY for sheet in list_sheets(network)):
+        return
+    boundary = find_grain_boundary(network)
+    if boundary is None:
+        return
+    series = series_of(network)
+    lines = network.split_by_line(network.points_in_scan)
+    by_boundary = assign_roles(lines, [boundary], measure_working_pixel(network))
+    roles = np.where(by_boundary == Role.OTHER_GRAIN, by_boundary, line_roles(network))
+    is_beyond = (roles == Role.OTHER_GRAIN)[network.line_index, None]
+    assert network.burgers is not None
+    network.burgers = np.where(is_beyond, np.nan, network.burgers)
+    network.series = replace(
+        series,
+        probability=series.probability * ~is_beyond,
+        _roles=roles[network.line_index].astype(np.uint8),
+        _findings=(*series._findings, boundary),
+    )
+
+
 def warn_of_findings(network: DislocationNetwork) -> None:
     """Warn of much that was set aside, of a seam, and of the choice between two grains."""
     fraction = measure_fraction_aside(network)
@@ -102,9 +129,9 @@ def warn_of_findings(network: DislocationNetwork) -> None:
         )
     if n_beyond := np.count_nonzero(line_roles(network) == Role.OTHER_GRAIN):
         messages.append(
-            "A boundary crosses the field of view. The grain with more lines is taken for that of "
-            f"your reflections, and the {n_beyond} lines in or beyond the boundary get no vector. "
-            "To choose the grain, and for its density, give its outline as roi."
+            "A boundary crosses the field of view. One grain is taken for that of your "
+            f"reflections. The {n_beyond} lines in or beyond the boundary get no vector, and there "
+            "is no density. To choose the grain, and for its density, give its outline as roi."
         )
     for message in messages:
         warnings.warn(message, ImageQualityWarning, stacklevel=4)

@@ -27,13 +27,13 @@ from hyperspy_stereo.engines.multiview.patterns.indexing import (
     index_pattern_set,
     update_indexing,
 )
-from hyperspy_stereo.engines.multiview.patterns.panels import list_panels
 from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet
 from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
 from hyperspy_stereo.records.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
+from hyperspy_stereo.series.reading.pattern_panels import list_panels
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices

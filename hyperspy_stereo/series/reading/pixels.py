@@ -9,9 +9,9 @@ from hyperspy.signals import Signal2D
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.files.axes import is_reciprocal, pixel_along
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.runtime.cluster import read_locally
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc, fit_disc, visible_rim
 from hyperspy_stereo.scan.projection import project

@@ -14,7 +14,6 @@ from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.engines.joint_fit.adjustment import adjust_poses
 from hyperspy_stereo.engines.joint_fit.camera_check import ROTATION_SIGMA_DEG
-from hyperspy_stereo.engines.joint_fit.inputs import reflection_label
 from hyperspy_stereo.engines.joint_fit.joint.evidence import Evidence
 from hyperspy_stereo.engines.joint_fit.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
 from hyperspy_stereo.engines.joint_fit.joint.start import mean_faces, start_state
@@ -24,6 +23,7 @@ from hyperspy_stereo.engines.joint_fit.joint_search import ENTRANCE, EXIT, NO_FA
 from hyperspy_stereo.engines.joint_fit.matching import Copies
 from hyperspy_stereo.engines.joint_fit.moves.face_texture import TextureFit, fit_face_texture
 from hyperspy_stereo.engines.joint_fit.placing import Origin, Reflection, common_lateral, registered
+from hyperspy_stereo.engines.joint_fit.reflections import reflection_label
 from hyperspy_stereo.engines.joint_fit.registration import Pose
 from hyperspy_stereo.engines.joint_fit.result.assembly import assemble_network
 from hyperspy_stereo.engines.joint_fit.result.estimates import estimate_quality, estimate_thickness
@@ -41,9 +41,9 @@ from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.progress import counted, stages, watched_by
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
 from hyperspy_stereo.series.scans.scan_start import ScanStart, refine_start
-from hyperspy_stereo.solvers import skip_if_solver_fails
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

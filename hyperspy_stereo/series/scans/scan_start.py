@@ -18,6 +18,7 @@ from hyperspy_stereo.engines.refinement.vectors import Vectors
 from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
+from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import band_views, light_field, refining
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -68,6 +69,8 @@ def trace_scan(
     foil = band_views.align_with_band(foil, views, rotation_sigma)
     vectors = Vectors(foil, Row.of_foil(foil, scan_state.beam_energy(scan)))
     traced = _lines_in_model(lines, step, zero_depth)
+    if has_void_depths(lines):  # the fit needs to know which of them are the better ones
+        traced = [replace(line, sigma=cores.sigma_along(line.points)) for line in traced]
     courses, sigmas = [line.points for line in traced], [line.sigma for line in traced]
     search = Search(views, courses, sigmas, NO_JOINS, cores, vectors)
     search.accept(with_centred_band(search.state))

@@ -12,7 +12,6 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness, as_length
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
     as_number,
     as_points,
@@ -41,6 +40,7 @@ from hyperspy_stereo.particles.summary import cloud_html, cloud_text
 from hyperspy_stereo.records.provenance import WithProvenance, note_rescaling
 from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
-    from hyperspy_stereo.signals.results.topology import NetworkTopology
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
+    from hyperspy_stereo.topology.results import NetworkTopology
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
@@ -131,7 +131,7 @@ class DislocationNetwork(LineSet):
         ValueError
             If there is not one match for each view, or a setting is out of range.
         """
-        from hyperspy_stereo.engines.matching.combining import network_from_matches
+        from hyperspy_stereo.lines.matching.combining import network_from_matches
 
         if np.size(incidence) == 0:
             raise ValueError(
@@ -275,7 +275,7 @@ class DislocationNetwork(LineSet):
         `sigma` and mean `confidence`; and `diameter` and `diameter_error` of any loops. Lines
         of a scan begin with `scan_x`, `scan_y` and `scan_azimuth`, as its images show them; `x`,
         `y` and `azimuth` are those in its rotated views. With a `foil`, or after
-        ``calibrate_crystal`` or ``combine_reflections``, also `direction` [uvw], `plane` (hkl),
+        ``calibrate_crystal`` or in a series, also `direction` [uvw], `plane` (hkl),
         `plane_error`, `burgers` and `character` (0 for a screw). After ``s.refine()`` also
         `support`, a line's measured contrast over its simulated one, which is about 1 if it is
         there; whether it is `refuted`; the signed `g_dot_b` with its `g_dot_b_probability`; and
@@ -438,11 +438,12 @@ class DislocationNetwork(LineSet):
 
         `kind` is "crossing" if all lines go on with their own vectors and, in a series, without a
         kink. Else it is "Lomer", "Hirth", "glissile", "coplanar" or "<100>", or just "junction" if
-        the crystal has no name for it, or vectors or planes are unsure. An uncertain node of
-        micrographs, or a knot of more than four arms, is "unresolved". `x`, `y`, `z` and `lines`
-        are those of the figures. The product is the lock, the arm along both glide planes, or the
-        longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
-        vectors add up, and is missing (``pandas.NA``) unless all are known with their signs.
+        the crystal has no name for it, or vectors or planes are unsure. A node of a series that is
+        less than 90 % probable, or a knot of more than four arms, is only a candidate, and is
+        "unresolved". `x`, `y`, `z` and `lines` are those of the figures. The product is the lock,
+        the arm along both glide planes, or the longest vector; else the shortest arm. "?" is an
+        unknown vector. `balanced` says whether the vectors add up, and is missing (``pandas.NA``)
+        unless all are known with their signs.
 
         A junction is named by the planes of its arms within 80 nm of the node, and only if ±b of
         each arm is at least 80 % probable, or was set by hand.
@@ -474,7 +475,7 @@ class DislocationNetwork(LineSet):
         Parameters
         ----------
         foil : FoilOrientation, optional
-            Gives planes their indices; not needed after ``combine_reflections``.
+            Gives planes their indices; not needed where the crystal is known.
         min_probability : float
             Lines stay apart where a junction is less probable than this.
 

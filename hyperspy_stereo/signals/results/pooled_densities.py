@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
+from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.files.paths import path_to_write
-from hyperspy_stereo.geometry.pixel_size import METRES, MICROMETRE
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.records.summaries import format_with_error, html_card
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.units import METRES, MICROMETRE
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -74,7 +74,8 @@ class ProjectedLines:
         Length that other lines are expected to hide where lines crowd. The density includes it.
     length_error : float
         1-sigma of the length by false, missed and hidden lines; it is smaller after a check. It is
-        NaN, and so is the density, in an unchecked image that is full of unsure lines.
+        NaN, and so is the density, in an unchecked image that is full of unsure lines or of
+        strain contours.
     dislocation_index : list of int
         The dislocation that each line is a part of, followed through crossings.
     """

@@ -8,14 +8,14 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
-from hyperspy_stereo.signals.results.topology import NetworkTopology
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
+from hyperspy_stereo.topology.results import NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import doubt_reference
 

@@ -1,4 +1,4 @@
-"""Which network reads a light field: that of the given weights, present or earlier."""
+"""The network that reads a light field, and the volume that it gives or a map has stored."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from typing import Any
 from hyperspy_stereo.engines.light_field import volume
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.light_field.features import Optics
+from hyperspy_stereo.engines.light_field.focal_stack import rules
+from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.engines.light_field.quality import Quality
 from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
@@ -19,57 +21,44 @@ from hyperspy_stereo.engines.light_field.segments.focusing import Segments
 from hyperspy_stereo.engines.light_field.views import Views
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.image.fingerprint import digest_of
-from hyperspy_stereo.legacy.focal_stack import rules
-from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
-from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
-from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
-from hyperspy_stereo.neural.device import check_3d_convolutions
-from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.signals.results.network import DislocationNetwork
+from hyperspy_stereo.weights.weight_files import file_of, load_weights, stamp_of
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-4"
-Network = LineNet | CoreNet
+RETIRED_WEIGHTS = "light-field-1", "light-field-2"  # that stored lines may name
 # By the identity of each living scan: the digest of the network's last inputs, and its volume.
 _last_volumes: dict[int, tuple[str, CoreVolume]] = {}
 
 
-def load_network(weights: str | os.PathLike, device: str) -> tuple[Network, dict[str, Any]]:
+def load_network(weights: str | os.PathLike, device: str) -> tuple[LineNet, dict[str, Any]]:
     """Return the network of shipped weights or of a file, and what is known about them."""
     path = file_of(weights, KIND)
     return _cached_network(path, stamp_of(path), device)
 
 
 @lru_cache(maxsize=2)
-def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Network, dict]:
+def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[LineNet, dict]:
     state, info = load_weights(path, KIND)
-    architecture = info["architecture"]
-    network: Network
-    if "components" in architecture:
-        network = trained_network(state, architecture, path.stem)
-    else:
-        network = CoreNet(**architecture)
-        restore(network, state, path.stem)
-    check_3d_convolutions(network, device)
+    if "components" not in info["architecture"]:
+        raise ValueError(f"{path.name} is of a 3D U-Net, which cannot be run: leave weights out.")
+    network = trained_network(state, info["architecture"], path.stem)
     return network.eval().requires_grad_(False).to(device), info
 
 
 def find_cores(
     views: Views | Segments,
-    network: Network,
+    network: LineNet,
     optics: Optics,
     binning: int,
     show_progressbar: bool,
     stretch: tuple[float, float],
 ) -> CoreVolume:
     """Return the probability of a core in every voxel."""
-    if isinstance(views, Views) and isinstance(network, LineNet) and network.reads_segments:
+    if isinstance(views, Views) and network.reads_segments:
         raise ValueError(
             "These weights read the images of segments, and not a whole light field. Leave weights "
             "out, or give them to virtual_stereo(segments=...).detect_dislocations()."
         )
-    if isinstance(network, CoreNet):
-        assert isinstance(views, Views)  # segments are given only to weights that read them
-        return focal_stack.find_cores(views, network, binning, show_progressbar)
     return volume.find_cores(views, network, optics, binning, show_progressbar, stretch)
 
 

@@ -26,7 +26,6 @@ from hyperspy_stereo.lines.detection.finding import (
     find_ridge_lines,
 )
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
-from hyperspy_stereo.neural.weights import ADAPTED, ENCODER
 from hyperspy_stereo.runtime import cluster
 from hyperspy_stereo.runtime.threads import shared_threads
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
@@ -46,6 +45,7 @@ from hyperspy_stereo.signals.steps.settings.modes import (
 )
 from hyperspy_stereo.signals.steps.settings.roi import describe_roi, mask_of_roi
 from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
+from hyperspy_stereo.weights.weight_files import ADAPTED, ENCODER
 
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {

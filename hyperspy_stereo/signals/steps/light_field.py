@@ -21,13 +21,13 @@ from hyperspy_stereo.engines.light_field.cores import (
     is_usable,
 )
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.sampling import shifted_linearly
 from hyperspy_stereo.lines.record import source_images
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
@@ -259,14 +259,14 @@ def traced_network(
         "thickness_error": cores.thickness_error * thickness,
         "length_error": cores.calibration.length_error,
     }
-    record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
+    record |= quality.to_record()
     causes = causes_of_poor_result(cores, quality)
-    # Segments seldom reach what is asked of a whole scan; their summary has the estimate.
+    # Segments seldom reach what is asked of a whole scan.
     if quality.is_poor and not cores.n_segments:
         warnings.warn(
             Doubt.POORLY_TRACED.flag(
-                f"Only {quality.recall:.0%} of the visible length is estimated to be found at the "
-                f"correct depth. {' '.join(causes)}"
+                "Much of the visible length may be missing, or at a wrong depth. "
+                f"{' '.join(causes)}"
             ),
             ImageQualityWarning,
             stacklevel=3,

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import dask.array as da
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import (
@@ -18,6 +17,7 @@ from hyperspy_stereo.records.warning_classes import (
     ImageQualityWarning,
     withdraw_warnings,
 )
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames

@@ -146,8 +146,8 @@ def _check_rotation(scan: Diffraction4DStereo, record: dict[str, Any]) -> None:
 def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
     """Return the weights and the device that lines were found with, if they can be used here."""
     from hyperspy_stereo.neural.device import checked_device
-    from hyperspy_stereo.neural.weights import read_info
-    from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, KIND
+    from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, KIND, RETIRED_WEIGHTS
+    from hyperspy_stereo.weights.weight_files import read_info
 
     detection = lines.provenance.get("Stereo", {}).get("Detection", {})
     if detection.get("method") != light_field.LAYOUT or "weights" not in detection:
@@ -156,6 +156,8 @@ def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
         return {}
     settings, identity = {}, detection["weights"]
     weights = identity.get("file", identity["name"])
+    if weights in RETIRED_WEIGHTS:
+        return {}
     try:
         info = read_info(weights, KIND)
     except (ValueError, OSError):
@@ -167,7 +169,7 @@ def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
             CalibrationWarning,
             stacklevel=4,
         )
-    elif "components" in info["architecture"]:  # the 3D U-Nets show no faces
+    else:
         settings["weights"] = weights
     if "device" in detection:
         with suppress(ValueError):  # another computer lacks that card, and gets the same result

@@ -11,6 +11,7 @@ from scipy import ndimage
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.registration.face_parallax import measure_face_parallax
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
@@ -108,7 +109,7 @@ def _check_first_pair(views: DetectedViews, is_registered: bool) -> int:
             "Both views are the same image, which holds no depth. One image is measured and "
             "corrected by Micrograph(image).detect_dislocations().edit()."
         )
-        warnings.warn(message, ImageQualityWarning, stacklevel=4)
+        warnings.warn(Doubt.VIEWS_UNFIT.flag(message), ImageQualityWarning, stacklevel=4)
     lines = views.lines[first.chosen]
     placed = None if is_registered else placement(lines)
     for reason in pair_warnings(lines, placed):
@@ -123,8 +124,10 @@ def _check_series(views: DetectedViews) -> None:
     if len(far):
         listed = "; ".join(f"view {v}: {shifts[v, 0]:+.1f}, {shifts[v, 1]:+.1f}" for v in far)
         warnings.warn(
-            f"Views are misaligned (x, y in px: {listed}), which can cause false or duplicate "
-            "matches. Call views.align() before detect_dislocations().",
+            Doubt.VIEWS_UNFIT.flag(
+                f"Views are misaligned (x, y in px: {listed}), which can cause false or duplicate "
+                "matches. Call views.align() before detect_dislocations()."
+            ),
             AlignmentWarning,
             stacklevel=4,
         )

@@ -18,16 +18,15 @@ from hyperspy_stereo.engines.refinement.beams import Row
 from hyperspy_stereo.engines.refinement.lines import Line
 from hyperspy_stereo.engines.refinement.result import (
     MIN_VECTOR_PROBABILITY,
-    POOR_MATCH,
     Refinement,
     refine_lines,
 )
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.records.doubts import Doubt, doubt_of
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
@@ -36,6 +35,7 @@ from hyperspy_stereo.records.warning_classes import (
     set_warnings,
     warnings_of,
 )
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -46,7 +46,7 @@ from hyperspy_stereo.signals.steps.band_views import (
     read_band_views,
 )
 from hyperspy_stereo.signals.steps.crystal import orienting
-from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
+from hyperspy_stereo.signals.steps.denoising import PATTERN_GAIN, warn_if_denoised
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -72,7 +72,7 @@ def refined_network(
 ) -> DislocationNetwork:
     """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
     scan = reading.scan
-    warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
+    warn_if_denoised(scan, "the lines get no Burgers vectors")
     step, energy = step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = orientation_in_scan(scan, lines, foil)
@@ -93,8 +93,9 @@ def refined_network(
     start = [Line(*values) for values in zip(*map(lines.split_by_line, per_point), strict=True)]
     record = lines.provenance.get("Stereo", {})
     joins = step * np.reshape(record.get("joins", []), (-1, 2))
-    if (last_fit := record.get("Refinement")) is not None:
-        # Their sigma contains the scan already, which would count once more with every fit.
+    last_fit = record.get("Refinement")
+    if last_fit is not None or has_void_depths(lines):
+        # Their sigma was widened, or contains the scan, which would count again with every fit.
         start = [replace(line, sigma=cores.sigma_along(line.points)) for line in start]
 
     views = read_band_views(scan, foil, band, cores, step, defocus)
@@ -125,10 +126,10 @@ def refined_network(
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
-    thickness = None if is_given else result.thickness
-    is_good_fit = result.applied and result.match.explained >= POOR_MATCH
     is_even = views.is_fitted.all()  # else the slab stands for a part of the field only
-    if is_good_fit and is_even and thickness is not None:
+    is_measured = result.applied and not (is_given or has_void_depths(lines))
+    thickness = result.thickness if is_measured else None
+    if is_even and thickness is not None:
         in_units = thickness / nm_per_unit
         network.set_foil_thickness(in_units, cores.cores.thickness_error * in_units)
     hexagonal = foil.crystal.hexagonal
@@ -156,6 +157,13 @@ def refined_network(
         }
     )
     return network
+
+
+def withhold_vectors(network: DislocationNetwork, scan: Signal2D, messages: list[str]) -> None:
+    """Take away the vectors of a fit if some warnings doubt its reflection, or its noise is off."""
+    is_doubted = Doubt.REFLECTION_CONTRADICTED in map(doubt_of, messages)
+    if network.burgers is not None and (is_doubted or scan.metadata.has_item(PATTERN_GAIN)):
+        network.burgers = np.full(network.burgers.shape, np.nan)
 
 
 def _leave_series(network: DislocationNetwork) -> None:
@@ -285,9 +293,11 @@ def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
         expected = 1e3 * model.row.band_width
         label = plane_label(foil.g, foil.crystal.hexagonal)
         warnings.warn(
-            f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} mrad, "
-            f"and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. With a wrong g "
-            "all Burgers vectors are wrong: check it, the beam energy and the convergence angle.",
+            Doubt.REFLECTION_CONTRADICTED.flag(
+                f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} "
+                f"mrad, and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. The "
+                "lines get no Burgers vectors: check g, the beam energy and the convergence angle."
+            ),
             CalibrationWarning,
             stacklevel=4,
         )
@@ -315,12 +325,9 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
         )
     elif not result.applied:
         message = (
-            f"{fact}: the scan does not confirm them, and they are left as they were. {to_try}"
-        )
-    elif result.match.explained < POOR_MATCH:
-        message = (
-            f"{fact}, which is a poor match: depths and Burgers vectors may be wrong. {to_try} "
-            "Boundaries, contamination and other strong reflections are not simulated."
+            f"{fact}, which is a poor match: the scan does not confirm them, and they are left as "
+            f"they were. {to_try} Boundaries, contamination and other strong reflections are not "
+            "simulated."
         )
     else:
         return
@@ -350,7 +357,7 @@ def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
         warnings.warn(
             Doubt.LINES_REFUTED.flag(
                 f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such "
-                "lines get no g·b, and still count in the density. Check them with s.inspect()."
+                "lines get no g·b, and do not count in the density. Check them with s.inspect()."
             ),
             ImageQualityWarning,
             stacklevel=4,

@@ -12,12 +12,12 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import as_lengths
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.image.focal_series import MAX_DEPTH_PX, FocalSeries
 from hyperspy_stereo.runtime.progress import counted
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.kikuchi import square_cells
 from hyperspy_stereo.scan.parallax import contrast_of_views, part_with_most_contrast
-from hyperspy_stereo.scan.refocusing.focal_series import MAX_DEPTH_PX, FocalSeries
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting

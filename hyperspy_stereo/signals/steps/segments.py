@@ -8,6 +8,7 @@ from itertools import compress
 
 import numpy as np
 
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
@@ -114,11 +115,9 @@ def segment_incidence(
     if not np.isfinite(phi).all():
         raise ValueError(f"azimuths must be finite (degrees), got {phi.tolist()}.")
     if np.ptp(phi) > 0 and np.abs(phi).max() <= 2 * np.pi:
-        warnings.warn(
+        raise ValueError(
             f"azimuths are in degrees, and {phi.tolist()} lie nearly in one direction: if they "
-            f"were meant in radians, give {np.rad2deg(phi).round(1).tolist()}.",
-            CalibrationWarning,
-            stacklevel=3,
+            f"were meant in radians, give {np.rad2deg(phi).round(1).tolist()}."
         )
     numbers = angles if isinstance(angles, Iterable) and np.ndim(angles) else [angles] * n_views
     is_central = np.array([number == 0 for number in numbers])
@@ -151,9 +150,11 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
     sides = sides_alike(views.incidence, azimuth)
     if not sides.any():
         warnings.warn(
-            f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in the "
-            "images, and show dislocations in different contrast: do not trust their depths. Take "
-            "segments that lie along the line.",
+            Doubt.VIEWS_UNFIT.flag(
+                f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in "
+                "the images, and show dislocations in different contrast: do not trust their "
+                "depths. Take segments that lie along the line."
+            ),
             ImageQualityWarning,
             stacklevel=3,
         )

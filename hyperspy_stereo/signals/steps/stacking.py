@@ -12,12 +12,12 @@ from hyperspy.signals import BaseSignal
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_channels
 from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
-from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
 from hyperspy_stereo.records.provenance import sources_of
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
 )
+from hyperspy_stereo.runtime.units import METRES, known_pixel_size, length_name
 from hyperspy_stereo.signals import checks
 
 
@@ -201,11 +201,9 @@ def _axes(
         if scales and scales != [1, 1] and all(known_pixel_size(one, units) for one in scales):
             scale = (scales[0], scales[1])
         else:
-            warnings.warn(
-                f"The images have no pixel size, and 1 {units} is taken: give "
-                f'pixel_size=..., units="{units}".',
-                CalibrationWarning,
-                stacklevel=4,
+            raise ValueError(
+                f'units="{units}" was given, but the images have no pixel size: give it with its '
+                'unit, such as pixel_size="2.5 nm".'
             )
     image = [
         {"name": name, "size": n, "scale": step, "offset": start, "units": units or "px"}

@@ -17,6 +17,7 @@ from hyperspy_stereo.simulation.imaging.microscope import (
     scan_path,
     scanned,
 )
+from hyperspy_stereo.simulation.sampling import COARSE, Sampling
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil
@@ -67,7 +68,11 @@ class FaceTexture:
 
 
 def simulate_bright_field(
-    foil: RemountedFoil, microscope: Microscope, collection_angle: float, shape: tuple[int, int]
+    foil: RemountedFoil,
+    microscope: Microscope,
+    collection_angle: float,
+    shape: tuple[int, int],
+    sampling: Sampling = COARSE,
 ) -> np.ndarray:
     """Return the many-beam image of the bare crystal, in which vacuum is 1.
 
@@ -81,8 +86,11 @@ def simulate_bright_field(
     specimen = foil.specimen
     fringes_per_px = np.linalg.norm(specimen.beam.g) * specimen.thickness * camera.rad_per_px
     supersampling = int(np.ceil(INCIDENCES_PER_FRINGE * fringes_per_px))
+    # The round detector sums the disc, for which few incidences suffice.
+    summed = replace(sampling, step_along_band_px=COARSE.step_along_band_px, factor_across_band=1)
+    grid = shape, SLICE_THICKNESS_NM, supersampling
     planes = many_beam_planes(
-        replace(foil, dirt=0.0), microscope, camera, shape, SLICE_THICKNESS_NM, supersampling, {}
+        replace(foil, dirt=0.0), microscope, camera, *grid, {}, sampling=summed
     )
 
     distances_px = np.hypot(*camera.rays.T) / camera.rad_per_px

@@ -15,9 +15,9 @@ from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.reflections import excited_reflections
+from hyperspy_stereo.simulation.sampling import COARSE, Sampling
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 
-STEP_ALONG_BAND_PX = 0.8  # of the incidences
 TRIANGLE_VARIANCE_PX = 1 / 6  # of the weights by which a direction is shared among pixels
 # Thermal diffuse scattering: a Gaussian of this standard deviation in reciprocal space.
 THERMAL_SIGMA = 13.0  # 1/nm
@@ -84,15 +84,17 @@ def many_beam_planes(
     supersampling: int,
     aberrations: Aberrations,
     show_progressbar: bool = False,
+    sampling: Sampling = COARSE,
 ) -> np.ndarray:
     """Return the mean signal (H W, Ny, Nx) of each pixel of the detector; vacuum is 1.
 
     `slice_thickness` is in nm; `supersampling` is the number of incidences per pixel along g.
     """
     specimen, step, pixel = foil.specimen, microscope.pixel_size, camera.rad_per_px
-    reflections = [excited_reflections(grain, microscope) for grain in foil.grains]
+    reflections = [excited_reflections(grain, microscope, sampling) for grain in foil.grains]
     edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
-    steps = STEP_ALONG_BAND_PX * pixel, pixel / supersampling
+    n_across = supersampling * sampling.factor_across_band
+    steps = sampling.step_along_band_px * pixel, pixel / n_across
     radius = np.hypot(*camera.rays.T).max() + pixel
     lattice = IncidenceLattice.over_probe(reflections[0], camera.cone, edge_width, steps, radius)
     rays = probe_rays(lattice.directions[lattice.lit], foil, microscope, aberrations)

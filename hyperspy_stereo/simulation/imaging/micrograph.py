@@ -23,15 +23,13 @@ from hyperspy_stereo.simulation.contrast.strain_volume import (
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.reflections import Reflections, excited_reflections
+from hyperspy_stereo.simulation.sampling import COARSE, Sampling
 from hyperspy_stereo.simulation.specimen import Boundary
 from hyperspy_stereo.simulation.specimens.preparation import Inclusion
 from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil
 
 STEM_SLICE_NM = 4.0
 TEM_SLICE_NM = 2.5
-STEM_BEAMS = 4  # that are followed at each incidence; all others correct the potential
-TEM_BEAMS = 6
-INCIDENCES_PER_FRINGE = 1.3  # of the rocking curve of g
 MIN_INCIDENCES = 3
 TEM_CONVERGENCE_MRAD = 0.6  # semi-angle of a spread beam
 ANNULUS_INNER = 1.5  # inner angle of the dark-field detector, in semi-angles of the probe
@@ -51,6 +49,7 @@ def simulate_micrograph(
     shape: tuple[int, int],
     subdivision: int = 1,
     relief: np.ndarray | None = None,
+    sampling: Sampling = COARSE,
 ) -> np.ndarray:
     """Return the image of the bare crystal, as a fraction of the incident intensity.
 
@@ -70,19 +69,22 @@ def simulate_micrograph(
         Number of columns along each side of a pixel. The incidences take turns among them.
     relief : (2, rows, columns) ndarray, optional
         What grooves and ridges add to the depth of each face, nm.
+    sampling : Sampling
+        Numbers of the incidences and of the beams.
     """
     pixel_size = microscope.pixel_size
-    height = STEM_SLICE_NM if is_scanned(mode) else TEM_SLICE_NM
+    height = sampling.slice_factor * (STEM_SLICE_NM if is_scanned(mode) else TEM_SLICE_NM)
     cone = 1e-3 * (microscope.convergence_angle if is_scanned(mode) else TEM_CONVERGENCE_MRAD)
-    reflections = excited_reflections(foil.specimen, microscope)
+    reflections = excited_reflections(foil.specimen, microscope, sampling)
     n_fringes = 2 * cone * np.linalg.norm(reflections.g) * foil.specimen.thickness
-    n_rounds = int(np.ceil(max(INCIDENCES_PER_FRINGE * n_fringes, MIN_INCIDENCES) / subdivision**2))
+    n_incidences = max(sampling.incidences_per_fringe * n_fringes, MIN_INCIDENCES)
+    n_rounds = int(np.ceil(n_incidences / subdivision**2))
     incidence, weights = _sample_cone(reflections, cone, n_rounds * subdivision**2)
     columns = np.tile(list(np.ndindex(subdivision, subdivision)), (n_rounds, 1))
     rays = Rays(np.zeros_like(incidence), pixel_size * columns / subdivision)
 
     ranking = _rank_beams(foil, reflections, incidence, height)
-    beams = ranking[:, : STEM_BEAMS if is_scanned(mode) else TEM_BEAMS]
+    beams = ranking[:, : sampling.stem_beams if is_scanned(mode) else sampling.tem_beams]
     half_slices = reflections.slice_matrices(incidence, ranking, beams.shape[1], height / 2)
     empty_half_slices = reflections.vacuum_matrices(incidence, beams, height / 2)
     diffuse = ANNULUS_DIFFUSE_FRACTION if mode == "ADF-STEM" else APERTURE_DIFFUSE_FRACTION

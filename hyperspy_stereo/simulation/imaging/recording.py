@@ -11,6 +11,7 @@ from hyperspy_stereo.simulation.imaging.lattice_fringes import lattice_fringes
 from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanPath, scan_path
 from hyperspy_stereo.simulation.imaging.scan_stack import counted_patterns
+from hyperspy_stereo.simulation.sampling import COARSE, Sampling
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 
 DETECTOR_SHAPE = (40, 40)
@@ -38,6 +39,7 @@ def record_foil(
     supersampling: int = 2,
     is_coherent: bool = False,
     show_progressbar: bool = False,
+    sampling: Sampling = COARSE,
 ) -> Recording:
     """Return a many-beam scan; `to_scan` (2, 2) takes directions on the detector to the scan."""
     cone, radius = 1e-3 * microscope.convergence_angle, rng.uniform(*DISC_RADIUS_PX)
@@ -45,8 +47,10 @@ def record_foil(
     camera = Camera(DETECTOR_SHAPE, centre, radius, EDGE_WIDTH_PX, to_scan, cone)
     astigmatism = rng.uniform(*astigmatism_range), rng.uniform(0, 180)
     aberrations: dict = {"C12": astigmatism, "C50": C5_NM * min(CORRECTED_ANGLE_RAD / cone, 1) ** 5}
-    sampling = shape, SLICE_THICKNESS_NM, supersampling
-    planes = many_beam_planes(foil, microscope, camera, *sampling, aberrations, show_progressbar)
+    grid = shape, SLICE_THICKNESS_NM, supersampling
+    planes = many_beam_planes(
+        foil, microscope, camera, *grid, aberrations, show_progressbar, sampling
+    )
     pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
     path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
     fringes = lattice_fringes(foil, microscope, camera, path, aberrations) if is_coherent else None

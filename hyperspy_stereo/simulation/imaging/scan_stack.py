@@ -44,6 +44,7 @@ from hyperspy_stereo.simulation.imaging.rendering import (
 )
 from hyperspy_stereo.simulation.imaging.truth_maps import scanned_truth
 from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, tiltless_geometry
+from hyperspy_stereo.simulation.sampling import COARSE, CONVERGED
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import ScanTruth, to_scan_frame
@@ -88,6 +89,7 @@ def scan_stack(
     beams: Literal["two", "many"] = "two",
     aberrations: Aberrations | None = None,
     coherent: bool = False,
+    converged: bool = True,
 ) -> ScanStack:
     """Simulate a 4D-STEM scan of a specimen by dynamical diffraction.
 
@@ -132,6 +134,8 @@ def scan_stack(
     coherent : bool, default False
         With many beams, let the discs of the systematic row interfere. Their lattice fringes need a
         ``Microscope(source_size=...)`` below the spacing of the planes, such as 0.08 nm.
+    converged : bool, default True
+        With many beams, False is much faster, and has wrong fine contrast.
 
     Raises
     ------
@@ -207,7 +211,8 @@ def scan_stack(
         ratio = poissons_ratio(specimen.poisson_ratio if poisson_ratio is None else poisson_ratio)
         foil = PreparedFoil(replace(specimen, poisson_ratio=ratio))
         settings = slice_thickness, supersampling, aberrations or {}, show_progressbar
-        planes = many_beam_planes(foil, microscope, camera, shape, *settings)
+        fineness = CONVERGED if converged else COARSE
+        planes = many_beam_planes(foil, microscope, camera, shape, *settings, fineness)
         slots, aperture = np.arange(len(planes)).reshape(detector_shape), camera.aperture
         if coherent:
             fringe_planes = lattice_fringes(foil, microscope, camera, path, aberrations or {})

@@ -10,9 +10,9 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import clip_to_box, evenly, periodic_parts
 from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.simulation.checks import check_type, finite, number, require
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen

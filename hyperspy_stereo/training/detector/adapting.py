@@ -29,14 +29,6 @@ from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
-from hyperspy_stereo.neural.weights import (
-    ADAPTED,
-    ENCODER,
-    check_target,
-    file_of,
-    load_weights,
-    save_weights,
-)
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
@@ -50,6 +42,14 @@ from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, 
 from hyperspy_stereo.training.engine import Batch, load_state, train
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import Scene
+from hyperspy_stereo.weights.weight_files import (
+    ADAPTED,
+    ENCODER,
+    check_target,
+    file_of,
+    load_weights,
+    save_weights,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap

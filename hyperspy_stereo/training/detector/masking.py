@@ -17,12 +17,12 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
-from hyperspy_stereo.neural.weights import load_weights
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import Scene
+from hyperspy_stereo.weights.weight_files import load_weights
 
 PATCH_PX = 8  # a little wider than a line, which must then be followed across the gap
 HIDDEN_FRACTION = 0.25

@@ -16,7 +16,6 @@ from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.detection.adaptation import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.neural.weights import load_weights
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.config import load_config, save_config
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig
@@ -25,6 +24,7 @@ from hyperspy_stereo.training.detector.validation import Validation
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from hyperspy_stereo.training.recipe.augment import detector_sample
 from hyperspy_stereo.training.recipe.shards import ScenePool, SeedRanges, ShardStore
+from hyperspy_stereo.weights.weight_files import load_weights
 
 
 def run(

@@ -13,7 +13,6 @@ import torch
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, fit_calibration
 from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
-from hyperspy_stereo.neural.weights import save_weights
 from hyperspy_stereo.training.config import CALIBRATION, CRUDE, VALID
 from hyperspy_stereo.training.detector.config import ValidationSettings
 from hyperspy_stereo.training.evaluation.crude import crude_noise, crude_pair, crude_scene
@@ -21,6 +20,7 @@ from hyperspy_stereo.training.evaluation.scores import line_scores, mask_scores,
 from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene, kept_scene
+from hyperspy_stereo.weights.weight_files import save_weights
 
 Picture = tuple[np.ndarray, np.ndarray]  #: a view, or a probability, with its labels
 SCORES = ("f1", "precision", "recall", "cldice", "boundary_as_line")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.engines.matching.appearance import flat_field
+from hyperspy_stereo.lines.matching.appearance import flat_field
 from hyperspy_stereo.runtime.compiled import compiled
 
 WINDOW = 5  # px, side of the square over which differences are summed

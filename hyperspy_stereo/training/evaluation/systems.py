@@ -39,7 +39,7 @@ class Answer:
 
 def detectors(weights: Weights, augmented: bool = True) -> tuple[str, ...]:
     """Names of the detectors that can run with these weights."""
-    from hyperspy_stereo.neural.weights import shipped
+    from hyperspy_stereo.weights.weight_files import shipped
 
     if weights.detector is None and not shipped("detector"):
         return (RIDGE,)
@@ -80,7 +80,7 @@ def best_matcher(weights: Weights) -> str:
 
 
 def _descriptors(weights: Weights) -> tuple[str, ...]:
-    from hyperspy_stereo.engines.matching.appearance import shipped_weights
+    from hyperspy_stereo.lines.matching.appearance import shipped_weights
 
     learned = weights.matcher is not None or shipped_weights() is not None
     return ("correlation", "learned") if learned else ("correlation",)
@@ -91,7 +91,7 @@ Matcher = Callable[[np.ndarray, np.ndarray, Scene], Answer]
 
 def matchers(weights: Weights) -> dict[str, Matcher]:
     """Functions of images (2, H, W), probabilities (2, H, W) and the scene, by name."""
-    from hyperspy_stereo.neural.weights import shipped
+    from hyperspy_stereo.weights.weight_files import shipped
 
     levels = thresholds_of(best_detector(weights), weights)
     found: dict[str, Matcher] = {SEMIGLOBAL: partial(_semiglobal, levels=levels)}
@@ -114,13 +114,13 @@ def _semiglobal(images, probability, scene, levels) -> Answer:
 
 
 def _scm_raw(images, probability, scene, levels, weights) -> Answer:
-    from hyperspy_stereo.legacy.scm_matcher import raw_disparity
+    from hyperspy_stereo.lines.matching.scm.disparity import raw_disparity
 
     return Answer(raw_disparity(images, probability[0] > levels[0], weights)[0])
 
 
 def _scm_refined(images, probability, scene, levels, weights) -> Answer:
-    from hyperspy_stereo.legacy.scm_matcher import scm_disparity
+    from hyperspy_stereo.lines.matching.scm.disparity import scm_disparity
 
     return Answer(scm_disparity(images, probability > levels[0], weights)[0])
 
@@ -146,7 +146,7 @@ def _fitted(images, probability, scene, levels, kind, weights) -> Answer:
 
 
 def _matches(images, probability, levels, kind, weights) -> list[MatchedLines]:
-    from hyperspy_stereo.engines.matching.match import match_views
+    from hyperspy_stereo.lines.matching.match import match_views
 
     return match_views(
         images,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import multiprocessing
 import os
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
@@ -18,7 +17,6 @@ import torch
 from hyperspy_stereo.engines.light_field.features import N_SETTINGS
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.engines.light_field.segments.rows import N_SEGMENT_SETTINGS
-from hyperspy_stereo.neural.weights import load_weights, read_info, restore
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import (
     CHECKPOINT,
@@ -34,6 +32,7 @@ from hyperspy_stereo.training.light_field.segment_crops import random_segment_cr
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.training.winograd import use_winograd
+from hyperspy_stereo.weights.weight_files import load_weights, read_info, restore
 
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
 VALIDATION_BATCH = 8
@@ -105,15 +104,8 @@ def build(config: LightFieldConfig) -> LineNet:
     network = LineNet(config.widths, N_SEGMENT_SETTINGS if config.segments else N_SETTINGS)
     if config.start:
         state, info = load_weights(config.start, "light_field")
-        if "components" in info["architecture"]:
-            trained = trained_network(state, info["architecture"], config.start)
-            restore(network, network.completed(trained.state_dict()), config.start)
-        else:
-            warnings.warn(
-                f"The weights {config.start!r} are those of the earlier 3D U-Net, so training "
-                'begins without them. Give "start": "light-field-4" to begin with trained weights.',
-                stacklevel=2,
-            )
+        trained = trained_network(state, info["architecture"], config.start)
+        restore(network, network.completed(trained.state_dict()), config.start)
     return network
 
 

@@ -16,12 +16,12 @@ from sklearn.exceptions import ConvergenceWarning
 from sklearn.isotonic import IsotonicRegression
 from sklearn.neural_network import MLPClassifier, MLPRegressor
 
-from hyperspy_stereo.engines.matching import confidence
-from hyperspy_stereo.engines.matching.match import RawMatch, raw_matches
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.matches import MatchSettings
+from hyperspy_stereo.lines.matching import confidence
+from hyperspy_stereo.lines.matching.match import RawMatch, raw_matches
 from hyperspy_stereo.simulation.geometric.curves import ARRANGEMENTS
 from hyperspy_stereo.simulation.geometric.scenes import (
     CALIBRATION_SEEDS,

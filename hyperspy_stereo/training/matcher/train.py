@@ -11,7 +11,7 @@ import numpy as np
 import torch
 from torch.nn import functional
 
-from hyperspy_stereo.engines.matching.appearance import (
+from hyperspy_stereo.lines.matching.appearance import (
     CHANNELS,
     WIDTHS,
     descriptor_input,

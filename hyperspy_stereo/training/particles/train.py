@@ -9,7 +9,6 @@ import torch
 from torch.nn import functional
 
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.neural.weights import restore
 from hyperspy_stereo.particles.detection.unet_maps import (
     FLOW_X,
     FLOW_Y,
@@ -23,6 +22,7 @@ from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder,
 from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.training.particles.crops import Crops, read_micrographs
 from hyperspy_stereo.training.particles.painted import paint_micrograph
+from hyperspy_stereo.weights.weight_files import restore
 
 VALIDATION_CROPS = 96
 

@@ -13,8 +13,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from hyperspy_stereo.legacy.scm_net import SCMNet, moments
 from hyperspy_stereo.lines.detection.neural_detector import normalised
+from hyperspy_stereo.lines.matching.scm.network import SCMNet, moments
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config, training_seed
 from hyperspy_stereo.training.engine import TrainingResult, check_folder, train
 from hyperspy_stereo.training.matcher.train import VALID_STEP

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 from matplotlib.patheffects import withStroke
 
-from hyperspy_stereo.image.tiles import binned
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.plotting.annotated.counted_lines import (
     COUNTED,
     REMOVED,

@@ -8,11 +8,11 @@ import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.image import tiles as tiling
-from hyperspy_stereo.image.tiles import lines_back
 from hyperspy_stereo.lines.detection import detector as module
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
+from hyperspy_stereo.neural import tiles as tiling
+from hyperspy_stereo.neural.tiles import lines_back
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.weights import save_weights
 

@@ -57,7 +57,9 @@ def test_the_mean_pattern_shows_both_edges_of_the_band():
 @pytest.mark.slow
 def test_at_a_zone_axis_bands_compete():
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0))
-    scan, _ = simulate_4dstem(specimen, Microscope(), detector_shape=(32, 32), beams="many")
+    scan, _ = simulate_4dstem(
+        specimen, Microscope(), detector_shape=(32, 32), beams="many", converged=False
+    )
     with pytest.warns(UserWarning, match="zone axis"):
         scan.calibrate_disc().calibrate_kikuchi()
 

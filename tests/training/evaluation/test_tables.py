@@ -46,8 +46,8 @@ def folder(tmp_path, monkeypatch):
 
     monkeypatch.setattr(frozen, "make_pair", lambda recipe: drawn_pair(recipe.noise))
     # whatever weights there are: tests of tables do not depend on them
-    monkeypatch.setattr("hyperspy_stereo.neural.weights.shipped", lambda kind: [])
-    monkeypatch.setattr("hyperspy_stereo.engines.matching.appearance.shipped_weights", lambda: None)
+    monkeypatch.setattr("hyperspy_stereo.weights.weight_files.shipped", lambda kind: [])
+    monkeypatch.setattr("hyperspy_stereo.lines.matching.appearance.shipped_weights", lambda: None)
     assert systems.detectors(NONE) == (systems.RIDGE,)
     return tmp_path / "frozen"
 

@@ -5,13 +5,13 @@ import itertools
 import numpy as np
 import pytest
 
-from hyperspy_stereo.engines.matching.confidence import (
+from hyperspy_stereo.lines import MatchStatus, match_views
+from hyperspy_stereo.lines.matching.confidence import (
     FEATURES,
     calibration_constants,
     confidence_and_sigma,
 )
-from hyperspy_stereo.engines.matching.match import raw_matches
-from hyperspy_stereo.lines import MatchStatus, match_views
+from hyperspy_stereo.lines.matching.match import raw_matches
 from hyperspy_stereo.training.matcher.calibration import (
     calibrate,
     errors_of,

@@ -31,8 +31,8 @@ from hyperspy_stereo.engines.multiview.reconstruction import reconstruct_geometr
 from hyperspy_stereo.engines.multiview.validation import check_by_prediction
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
 from hyperspy_stereo.runtime.progress import counted
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.runtime.threads import one_blas_thread
-from hyperspy_stereo.solvers import skip_if_solver_fails
 
 # A face that no texture shows begins far beyond the lines, or its fringes would draw them to wrong
 # depths. The directions of the probe are sampled for a face that is nearer.

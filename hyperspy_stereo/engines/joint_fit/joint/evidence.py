@@ -13,7 +13,7 @@ from hyperspy_stereo.engines.joint_fit.joint.state import JointState
 from hyperspy_stereo.engines.joint_fit.joint.windows import ScanWindow, choose_split
 from hyperspy_stereo.engines.joint_fit.matching import best_states
 from hyperspy_stereo.engines.refinement.calibration import VECTOR_MODEL_ERROR
-from hyperspy_stereo.solvers import solve_symmetric
+from hyperspy_stereo.runtime.solvers import solve_symmetric
 
 WINDOW_NM = 19.0  # the edge components of a vector show beside a line
 MIN_AMPLITUDE = 0.4  # a line that is a little misplaced shows less than its simulated contrast

@@ -17,7 +17,7 @@ from hyperspy_stereo.engines.multiview.result.line_map import LineMap
 from hyperspy_stereo.engines.refinement.curves import Curve
 from hyperspy_stereo.engines.refinement.misfit import Measurement
 from hyperspy_stereo.engines.refinement.model import Model
-from hyperspy_stereo.solvers import invert_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric
 
 # Finer than for one scan: lines far from the exit face, which are faint, need it.
 DIRECTION_STEP_RAD = 1.2e-3

@@ -16,7 +16,7 @@ from hyperspy_stereo.engines.joint_fit.joint.state import JointState
 from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
 from hyperspy_stereo.engines.joint_fit.matching import Copies
 from hyperspy_stereo.engines.joint_fit.merging import merge_lines
-from hyperspy_stereo.solvers import skip_if_solver_fails
+from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 
 INSIDE_NM = 4.0  # from a measured face, to which traced points beyond it are moved
 TRACED_SIGMA_NM = 5.0  # of a traced point beyond a face, and of each term of that face's plane

@@ -20,8 +20,8 @@ from hyperspy_stereo.engines.joint_fit.joint.windows import ScanWindow
 from hyperspy_stereo.engines.joint_fit.registration import Pose
 from hyperspy_stereo.engines.refinement.moves.foil_fit import LinearisedFoil, step_foil
 from hyperspy_stereo.engines.refinement.objective import imaging_prior
+from hyperspy_stereo.runtime.solvers import SolverError, skip_if_solver_fails, solve_symmetric
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.solvers import SolverError, skip_if_solver_fails, solve_symmetric
 
 # Usual sizes of one step, which damp it; contrast is linear in no larger move.
 POINT_STEP_NM = np.array([3.0, 3.0, 6.0])

@@ -1,4 +1,4 @@
-"""What a series of scans estimates of itself: its thickness, and how much of it is right.
+"""What a series of scans estimates of itself: its thickness, and how sure it is.
 
 ``python -m benchmarks scans series development`` prints what these numbers were chosen by.
 """
@@ -10,7 +10,6 @@ import warnings
 import numpy as np
 
 from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.engines.light_field.calibration import predicted
 from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.lines.density import MISSED_INVISIBLE
 from hyperspy_stereo.lines.line_set import LineSet
@@ -22,10 +21,7 @@ from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 THICKNESS_ERRORS = {True: 0.04, False: 0.12}
 # The found length over that of the lines which any reflection shows, and its relative sigma.
 FOUND_FRACTION, LENGTH_ERROR = 0.93, 0.14
-# Constant and factor on `quality_features`: of the fraction of the true length that is found at its
-# depth, and of the fraction of the points that are right.
-RECALL_FIT, PRECISION_FIT = (0.5, 0.45), (0.63, 0.38)
-POOR_RECALL = 0.75
+POOR_QUALITY = 0.48  # below it, a quarter of the length or more is usually missing
 
 
 def estimate_thickness(first: PlacedScan, own_lines: LineSet, has_texture: bool) -> dict:
@@ -44,35 +40,26 @@ def estimate_thickness(first: PlacedScan, own_lines: LineSet, has_texture: bool)
     }
 
 
-def quality_features(network: LineSet) -> list[float]:
-    """Return the mean probability of the fitted vectors in the shared volume."""
+def estimate_quality(network: LineSet, visible_fraction: float) -> dict:
+    """Return the record of how sure the vectors of a network are, and how much of it is found."""
     series = series_of(network, "quality")
     certainty = series.probability.max(axis=1)[series.is_shared]
-    return [float(certainty.sum() / max(np.count_nonzero(certainty), 1))]
-
-
-def estimate_quality(network: LineSet, visible_fraction: float) -> dict:
-    """Return the record of how much of a network is found and right."""
-    features = quality_features(network)
-    estimates = [predicted(regression, features) for regression in (RECALL_FIT, PRECISION_FIT)]
-    recall, precision = np.clip(estimates, 0.05, 0.98).tolist()
     return {
-        "estimated_recall": recall,
-        "estimated_precision": precision,
+        "quality": float(certainty.sum() / max(np.count_nonzero(certainty), 1)),
         "found_fraction": FOUND_FRACTION * (1 - MISSED_INVISIBLE * (1 - visible_fraction)),
         "length_error": LENGTH_ERROR,
     }
 
 
 def warn_if_poor(network: LineSet) -> bool:
-    """Warn if much of a network is estimated to be missing or wrong; return whether it is."""
-    recall = SeriesMetadata(network).estimated_recall or 0.0
-    if recall < POOR_RECALL:
+    """Warn if much of a network may be missing or wrong; return whether it is."""
+    is_poor = SeriesMetadata(network).quality < POOR_QUALITY
+    if is_poor:
         warnings.warn(
-            f"The scans together are estimated to give only {recall:.0%} of the length at the "
-            "correct depth. Check the crystal and the beam energy, and look at the difference in "
-            "network.inspect(scans). A further strong reflection or a higher dose would help.",
+            "Much of the length may be missing from these scans, or at a wrong depth. Check the "
+            "crystal and the beam energy, and look at the difference in network.inspect(scans). A "
+            "further strong reflection or a higher dose would help.",
             ImageQualityWarning,
             stacklevel=3,
         )
-    return recall < POOR_RECALL
+    return is_poor

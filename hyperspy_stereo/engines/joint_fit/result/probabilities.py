@@ -26,7 +26,7 @@ from hyperspy_stereo.engines.joint_fit.result.image_calibration import ImageCali
 from hyperspy_stereo.engines.joint_fit.topology.pieces import arm_log_odds
 from hyperspy_stereo.engines.joint_fit.topology.touching import Contact
 from hyperspy_stereo.engines.light_field.calibration import Calibration, predicted
-from hyperspy_stereo.solvers import invert_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric
 
 STRETCH_POINTS = 5  # over which a part of a line may disagree with its vector
 CROWDED_NM = 10.0  # from another line, within which the two share their contrast
@@ -43,6 +43,11 @@ MIN_ORDER_ODDS = 2.0  # logarithm, by which one scan must prefer a g.b for it to
 TRACED_SIGMA_NM, TRACED_STEP_NM = 12.0, 2.0
 MIN_SIGMA_NM = 0.2  # a smaller sigma of the posterior makes a line no surer
 MIN_DIP_COSINE = 0.4  # a steep line errs more in depth, up to the inverse of this
+
+# The regressions are too sure on series that they were not fitted to. These are their
+# probabilities, and the fractions that were right there.
+HELD_FOR_SCANS = (0, 0.38, 0.64, 0.92, 0.97, 1), (0, 0.38, 0.5, 0.7, 0.93, 0.97)
+HELD_WITHOUT_TEXTURE = (0, 0.35, 0.63, 0.83, 1), (0, 0.2, 0.38, 0.5, 0.79)
 
 SeriesCalibration = Calibration | ImageCalibration
 
@@ -114,6 +119,19 @@ def share_probability(
     probability = np.minimum(rivals, MAX_RIVAL_RATIO * certainty)
     probability[list(measured)] = list(measured.values())
     return probability
+
+
+def temper(
+    probability: np.ndarray, calibration: SeriesCalibration, has_texture: bool
+) -> np.ndarray:
+    """Return the probabilities (M, K) of vectors as they hold for this kind of record."""
+    are_images = isinstance(calibration, ImageCalibration)
+    if are_images and has_texture:
+        return probability
+    certainty = probability.max(axis=1, keepdims=True)
+    held = np.interp(certainty, *(HELD_WITHOUT_TEXTURE if are_images else HELD_FOR_SCANS))
+    of_rivals = np.minimum(probability, MAX_OPPOSITE_FRACTION * held)
+    return np.where(probability == certainty, held, of_rivals)
 
 
 def predict_certainty(features: Sequence[np.ndarray], calibration: SeriesCalibration) -> np.ndarray:

@@ -26,6 +26,7 @@ from hyperspy_stereo.engines.joint_fit.result.probabilities import (
     predict_probability,
     share_probability,
     sigma_terms,
+    temper,
     vector_features,
 )
 from hyperspy_stereo.engines.joint_fit.result.second_opinion import (
@@ -35,7 +36,7 @@ from hyperspy_stereo.engines.joint_fit.result.second_opinion import (
 from hyperspy_stereo.engines.joint_fit.topology.touching import find_contacts, join_at
 from hyperspy_stereo.engines.multiview.result import assembly
 
-MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nearly nine in ten are then right
+MIN_VECTOR_PROBABILITY = 0.88  # from which scans give a vector; over nine in ten are then right
 MIN_TOUCH_PROBABILITY = 0.5  # from which lines that keep their vectors are cut at a common node
 
 
@@ -122,6 +123,7 @@ def list_segments(
     calibration: SeriesCalibration,
     min_probability: float,
     images: Sequence[np.ndarray] = (),
+    has_texture: bool = True,
 ) -> list[Segment]:
     """Return the segments of a state, the longest first; fitted `images` add their visibility."""
     parts = list_parts(state, evidence, calibration)
@@ -135,6 +137,7 @@ def list_segments(
     if images and parts:
         by_visibility = weigh_by_visibility(state, images, [arm.points for arm in arms])
         probabilities = pool_opinions(probabilities, by_visibility)
+    probabilities = temper(probabilities, calibration, has_texture)
     is_given = find_given(arms, state.vectors.uvw, probabilities.max(axis=1), min_probability)
     segments = []
     for number, part in enumerate(parts):

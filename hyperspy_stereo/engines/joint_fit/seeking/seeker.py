@@ -28,8 +28,8 @@ from hyperspy_stereo.engines.joint_fit.seeking.seeds import (
 )
 from hyperspy_stereo.engines.joint_fit.seeking.templates import TemplateLibrary, Templates
 from hyperspy_stereo.engines.joint_fit.seeking.trials import CLOSING_BONUS, Seed, Trial, select_new
+from hyperspy_stereo.runtime.solvers import solve_symmetric
 from hyperspy_stereo.runtime.threads import in_threads
-from hyperspy_stereo.solvers import solve_symmetric
 
 LINE_PER_SPOT_NM = 200.0  # length of the present lines for each spot that a round tries
 MIN_SPOTS = 6

@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.joint_fit.topology.pieces import (
     Piece,
     end_precision,
 )
-from hyperspy_stereo.solvers import solve_symmetric
+from hyperspy_stereo.runtime.solvers import solve_symmetric
 
 LINK_COST = 1.0  # of two pieces that were not one line before
 KINK_COST, KINK_RAD = 1.2, 0.45  # the cost of a kink grows with the logarithm of its angle

@@ -14,7 +14,7 @@ from scipy.optimize import Bounds, LinearConstraint, milp
 
 from hyperspy_stereo.engines.joint_fit.topology.meetings import Meeting
 from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
-from hyperspy_stereo.solvers import SolverError
+from hyperspy_stereo.runtime.solvers import SolverError
 
 TOLERANCE = 1e-6
 MAX_NODES = 2000  # of the branching; a limit of time would make results depend on the load

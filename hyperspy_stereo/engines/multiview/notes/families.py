@@ -6,6 +6,7 @@ each family. Without them, only the arrows and the extinctions of the lines can 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import combinations
 from typing import NamedTuple
 
@@ -16,6 +17,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import laue_operations
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.engines.multiview.polylines import normalise
+from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_confirmation
 from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 
 # Between the angle of two arrows and that of their reflections, which a tilt changes:
@@ -28,20 +30,27 @@ MAX_REMAINING_FRACTION = 1 / 3  # of those lines, under the best other members o
 # For two images of one g that cannot be under one reflection:
 MIN_OWN_LINES = 2  # that each shows alone
 MIN_DIFFERING_FRACTION = 0.25  # of the lines that either shows
+# Log odds by which the lines must prefer another reading to the typed one, for it to be plausible.
+MIN_RIVAL_LOG_ODDS = 0.5
+MIN_RIVAL_LOG_ODDS_IN_DOUBT = -3.0  # if something else speaks against the typed indices
 N_KEPT_INDEXINGS = 200  # while the images are added one by one
 
 
 class Objection(NamedTuple):
-    """The `cause` of a doubt as a clause, and whether the indices are `refuted` by it."""
+    """The `cause` of a doubt as a clause, and whether the indices are `refuted` by it.
+
+    If they are not, `rivals` (n, S, 3) are the other plausible readings of all reflections.
+    """
 
     cause: str
     is_refuted: bool
+    rivals: np.ndarray = np.zeros((0, 0, 3))
 
 
 def object_to_indices(
     notes: Notes, crystal: Crystal, candidates: np.ndarray, visibility: np.ndarray
 ) -> Objection | None:
-    """Return what speaks against the noted reflections, if anything does.
+    """Return what refutes the noted reflections, or makes another reading of them plausible.
 
     Parameters
     ----------
@@ -55,14 +64,82 @@ def object_to_indices(
         1 where an image shows a line, -1 where it does not, and 0 where that is unknown.
     """
     visibility = visibility[:, notes.has_g]
-    notes = notes.indexed
-    families = [list_family(hkl, crystal) for hkl in notes.g]
-    if len(notes) < 2 or not _has_other_indexing(notes.g, families, crystal):
+    indexed = notes.indexed
+    families = [list_family(hkl, crystal) for hkl in indexed.g]
+    if len(indexed) < 2 or not _has_other_indexing(indexed.g, families, crystal):
         return None
-
-    errors = _compare_arrows(notes, list(notes.g[:, None]), crystal)
+    errors = _compare_arrows(indexed, list(indexed.g[:, None]), crystal)
     if (errors <= MAX_CONFIRMING_ERROR_DEG).all():
         return None
+    objection = _find_objection(indexed, families, errors, crystal, candidates, visibility)
+    if objection is not None and objection.is_refuted:
+        return objection
+
+    min_log_odds = MIN_RIVAL_LOG_ODDS if objection is None else MIN_RIVAL_LOG_ODDS_IN_DOUBT
+    min_log_odds += weigh_confirmation(visibility, indexed.g, candidates).sum()
+    readings = [
+        reading
+        for reading in _list_readings(indexed.g, families, crystal, objection is not None)
+        if weigh_confirmation(visibility, reading, candidates).sum() > min_log_odds
+        and not _contradicts_arrows(replace(indexed, g=reading), crystal)
+    ]
+    if not readings:
+        return None
+    rivals = np.zeros((len(readings), *notes.g.shape))
+    rivals[:, notes.has_g] = readings
+    if objection is not None:
+        return objection._replace(rivals=rivals)
+    changed = (readings[0] != indexed.g).any(axis=1).argmax()
+    label = plane_label(readings[0][changed].tolist(), crystal.hexagonal)
+    cause = f"the lines would fit better if {indexed.names[changed]} had g = {label}"
+    return Objection(cause, False, rivals)
+
+
+def _contradicts_arrows(notes: Notes, crystal: Crystal) -> bool:
+    errors = _compare_arrows(notes, list(notes.g[:, None]), crystal)
+    return bool((errors >= MIN_REFUTING_ERROR_DEG).any())
+
+
+def _list_readings(
+    g: np.ndarray, families: list[np.ndarray], crystal: Crystal, is_doubted: bool
+) -> list[np.ndarray]:
+    """Return what else the reflections (S, 3) may stand for, but for their equivalents.
+
+    Any of them may have lost an overbar. If they are doubted, two may be any of their families.
+    """
+    changes = []
+    for index in range(len(g)):
+        is_same = (g == g[index]).all(axis=1)
+        for member in np.vstack([families[index], -families[index]]):
+            is_barred = (member == -g[index]) & (g[index] > 0)
+            has_lost_bar = is_barred.sum() == 1 and (is_barred | (member == g[index])).all()
+            if has_lost_bar or (is_doubted and is_positive(member)):
+                changes.append(is_same[:, None] * (member - g[index]))
+                if is_same.sum() > 1:
+                    changes.append(np.eye(len(g))[index, :, None] * (member - g[index]))
+    if is_doubted:
+        pairs = combinations(changes, 2)
+        changes += [a + b for a, b in pairs if not (a.any(axis=1) & b.any(axis=1)).any()]
+
+    equivalents = g @ np.array(laue_operations(crystal))
+
+    def is_equivalent(reading: np.ndarray) -> bool:
+        is_same = (equivalents == reading).all(axis=2) | (equivalents == -reading).all(axis=2)
+        return bool(is_same.all(axis=1).any())
+
+    distinct = {change.tobytes(): g + change for change in changes}
+    return [reading for reading in distinct.values() if not is_equivalent(reading)]
+
+
+def _find_objection(
+    notes: Notes,
+    families: list[np.ndarray],
+    errors: np.ndarray,
+    crystal: Crystal,
+    candidates: np.ndarray,
+    visibility: np.ndarray,
+) -> Objection | None:
+    """Return what speaks against the reflections, whose arrows are off by some `errors` (S, S)."""
     if (errors >= MIN_REFUTING_ERROR_DEG).any():
         first, second = divmod(int(np.nanargmax(errors)), len(notes))
         cause = (

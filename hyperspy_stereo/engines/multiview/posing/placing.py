@@ -87,8 +87,36 @@ def place_views(
     proved = placer.prove_core(tried)
     if proved is None:
         return None
-    core, bundle = proved
+    placement = _place_around(*proved, placer, usable, tried)
 
+    # A small core has few lines. A view that they cannot confirm may belong to a better core.
+    unconfirmed = np.intersect1d(placement.linked, tried)
+    if len(unconfirmed) and len(proved[0]) == MIN_SURE_VIEWS:
+        farthest = proved[0][stereo_angles(rotations)[unconfirmed[0], proved[0]].argmax()]
+        other_core = placer.prove_core(tried[tried != farthest])
+        if other_core is not None and _supports_all(views, *other_core):
+            other = _place_around(*other_core, placer, usable, tried)
+            if len(other.views) == len(placement.views) and not other.linked:
+                return other
+    return placement
+
+
+def _supports_all(views: Sequence[LineView], core: np.ndarray, bundle: Bundle) -> bool:
+    """Return whether each view of a core shows its lines, and is not placed by points alone."""
+    lines = Polylines(bundle.lines)
+    supports = [
+        measure_support(views[index], lines, camera)
+        for index, camera in zip(core, bundle.cameras, strict=True)
+    ]
+    return bool(min(supports) > MIN_CONFIRMING_FRACTION * np.median(supports))
+
+
+def _place_around(
+    core: np.ndarray, bundle: Bundle, placer: _Placer, usable: np.ndarray, tried: np.ndarray
+) -> Placement:
+    """Place the other `usable` views on the lines of a core, which is a part of those `tried`."""
+    views = placer.views
+    rotations = placer.rotations
     lines = Polylines(bundle.lines)
     others = np.setdiff1d(usable, core).tolist()
     fits = in_threads(lambda index: resect(views[index], lines, rotations[index]), others)

@@ -17,7 +17,7 @@ from hyperspy_stereo.engines.multiview.visibility.blank_areas import find_blank_
 from hyperspy_stereo.engines.multiview.visibility.extinctions import (
     heed_extinctions,
     pool_inseparable,
-    weigh_extinctions,
+    weigh_depthless,
 )
 from hyperspy_stereo.engines.multiview.visibility.foreign import find_foreign_lines, measure_misfits
 from hyperspy_stereo.engines.multiview.visibility.judging import (
@@ -26,6 +26,7 @@ from hyperspy_stereo.engines.multiview.visibility.judging import (
     with_known_margins,
 )
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading, pool_classes
+from hyperspy_stereo.engines.multiview.visibility.twins import pool_twins
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -269,6 +270,8 @@ def _add_judgement(network: LineSet, judgement: Judgement) -> None:
         g_dot_b = series.reflections[has_g] @ series.candidates.T
         of_lines = pool_classes(of_lines, classes, judgement.verdicts[:, has_g], g_dot_b)
         SeriesMetadata(network).note(are_lines_threading=True)
+    if SeriesMetadata(network).is_twin_open:
+        of_lines = pool_twins(of_lines, series.reflections, series.candidates)
     of_lines[:, find_hidden_vectors(network)] = 0
     probability = of_lines[line_index].astype(np.float32)
     is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
@@ -301,7 +304,7 @@ def _weigh_verdicts(network: LineSet, judgement: Judgement) -> np.ndarray:
         revised = pool_inseparable(revised, *known, name_classes(series.candidates, frame))
         probability = np.where(line_roles(network)[:, None] == Role.LINE, revised, probability)
     is_depthless = find_depthless_lines(network)
-    probability[is_depthless] = weigh_extinctions(*known)[is_depthless]
+    probability[is_depthless] = weigh_depthless(network, judgement.margins)[is_depthless]
     return probability
 
 

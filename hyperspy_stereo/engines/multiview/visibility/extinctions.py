@@ -5,10 +5,14 @@ from __future__ import annotations
 import numpy as np
 from scipy.special import softmax
 
+from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import group_reflections
 
 VERDICT_WEIGHT = 0.7  # of their log odds, beside the evidence of the same contrast
 MAX_PROBABILITY = 0.96  # some lines are false, or run on through a node
+MISJUDGED_FRACTION = 0.1  # of the lines, whose extinctions are as good as random
 
 
 def weigh_extinctions(margins: np.ndarray, reflections: np.ndarray, uvw: np.ndarray) -> np.ndarray:
@@ -25,6 +29,44 @@ def weigh_extinctions(margins: np.ndarray, reflections: np.ndarray, uvw: np.ndar
     is_contradicted = (by_reflection > 0) @ ~shows | (by_reflection < 0) @ shows
     is_tested = (np.count_nonzero(by_reflection, axis=1) >= 2) & (by_reflection > 0).any(axis=1)
     return probability * (is_tested & ~is_contradicted.all(axis=1))[:, None]
+
+
+def weigh_depthless(network: LineSet, margins: np.ndarray) -> np.ndarray:
+    """Return `weigh_extinctions` under the reflections of a series, and under their rivals."""
+    series = series_of(network)
+    probability = weigh_extinctions(margins, series.reflections, series.candidates)
+    return allow_for_rivals(probability, network, margins)
+
+
+def allow_for_rivals(probability: np.ndarray, network: LineSet, margins: np.ndarray) -> np.ndarray:
+    """Return probabilities (L, K) that favour a vector only if all readings of the indices do."""
+    series = series_of(network)
+    rivals = np.reshape(SeriesMetadata(network).rival_g, (-1, *series.reflections.shape))
+    by_rivals = [weigh_extinctions(margins, rival, series.candidates) for rival in rivals]
+    by_reading = np.array([probability, *by_rivals])
+    highest = by_reading.max(axis=0)
+    lowest_total = by_reading.sum(axis=2).min(axis=0)
+    return highest * (lowest_total / (highest.sum(axis=1) + 1e-300))[:, None]
+
+
+def weigh_confirmation(
+    visibility: np.ndarray, reflections: np.ndarray, uvw: np.ndarray
+) -> np.ndarray:
+    """Return the log odds (L,) that lines vanish as the vectors `uvw` do, and not at random.
+
+    The `visibility` (L, S) is 1 where an image shows a line, -1 where it does not, and else 0.
+    """
+    shows, by_reflection = _merge_tilts(visibility, reflections, uvw)
+    kinds, kind_of_line = np.unique(np.sign(by_reflection), axis=0, return_inverse=True)
+    log_odds = np.zeros(len(kinds))
+    for kind in np.flatnonzero((kinds > 0).any(axis=1)):
+        is_judged = kinds[kind] != 0
+        patterns = {tuple(each) for each in shows[is_judged].T.tolist() if any(each)}
+        n_random_patterns = 2.0 ** is_judged.sum() - 1
+        fits = tuple(kinds[kind, is_judged] > 0) in patterns
+        gain = fits * n_random_patterns / max(len(patterns), 1)
+        log_odds[kind] = np.log((1 - MISJUDGED_FRACTION) * gain + MISJUDGED_FRACTION)
+    return log_odds.round(6)[kind_of_line]
 
 
 def heed_extinctions(

@@ -18,8 +18,6 @@ from hyperspy_stereo.engines.multiview.visibility.evidence import MeasuredField,
 from hyperspy_stereo.engines.multiview.visibility.reader import load_readers
 from hyperspy_stereo.runtime.threads import one_blas_thread
 
-MIN_PROBABILITY = 0.58  # of a vector that is given as ±b, by default
-
 
 class NamedLines(NamedTuple):
     """M segments of one Burgers vector each.

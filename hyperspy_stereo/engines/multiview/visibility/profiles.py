@@ -9,15 +9,6 @@ NOISE_SIGMA_PX = 0.7
 MIN_BACKGROUND = 0.3  # of its median, by which a contrast is divided
 
 
-def subtract_background(image: np.ndarray, sigma: float, is_relative: bool = False) -> np.ndarray:
-    """Return an image without its background, if wanted relative to it where it is an intensity."""
-    background = ndimage.gaussian_filter(image, sigma)
-    difference = ndimage.gaussian_filter(image, NOISE_SIGMA_PX) - background
-    if not is_relative or background.min() <= 0:
-        return difference
-    return difference / np.maximum(background, MIN_BACKGROUND * np.median(background))
-
-
 def sample_profiles(
     image: np.ndarray, positions: np.ndarray, normals: np.ndarray, radius: float, order: int = 1
 ) -> np.ndarray:

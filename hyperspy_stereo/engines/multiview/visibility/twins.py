@@ -11,6 +11,12 @@ from hyperspy_stereo.engines.multiview.visibility.arrangement import weigh_glide
 from hyperspy_stereo.engines.multiview.visibility.candidates import list_candidates
 
 MIN_LOG_ODDS = 6.0  # of an indexing over the next, for the lines to decide
+TWIN_WARNING = (
+    "The acquisition parameters fit the crystal and its twin about the zone axis alike. Lines get "
+    "only the vectors on which both agree, and the indices of planes may be the twin's. A "
+    "reflection from a second zone decides, and so do indices with the signs of the Kikuchi "
+    "pattern."
+)
 
 
 def choose_twin(geometry: Geometry, orientations: Orientations) -> Orientations:
@@ -31,3 +37,10 @@ def choose_twin(geometry: Geometry, orientations: Orientations) -> Orientations:
     if log_likelihoods[best] - log_likelihoods[second] < MIN_LOG_ODDS:
         return orientations
     return orientations._replace(foils=indexings[best], crystal_to_foil=rotations[best], rivals=())
+
+
+def pool_twins(probability: np.ndarray, reflections: np.ndarray, uvw: np.ndarray) -> np.ndarray:
+    """Return probabilities (L, K) that are equal for the vectors which only glide planes part."""
+    g_dot_b = uvw @ reflections.T
+    is_alike = np.isclose(g_dot_b[:, None], g_dot_b).all(axis=2)
+    return probability @ (is_alike / is_alike.sum(axis=0))

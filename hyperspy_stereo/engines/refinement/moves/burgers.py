@@ -10,7 +10,7 @@ import numpy as np
 from hyperspy_stereo.engines.refinement.moves.sideways import PROBE_NM
 from hyperspy_stereo.engines.refinement.objective import CORRELATED_POSITIONS, State
 from hyperspy_stereo.engines.refinement.prior import sideways_precision
-from hyperspy_stereo.solvers import invert_symmetric
+from hyperspy_stereo.runtime.solvers import invert_symmetric
 
 WINDOW_NM = 24.0  # the edge components of a vector show beside a line
 SPLIT_WIDTHS_NM = (0.0, 4.0, 8.0)  # finer steps are not resolved; wider partials are traced apart

@@ -7,7 +7,7 @@ import numpy as np
 from hyperspy_stereo.engines.refinement.objective import CORRELATED_POSITIONS, State
 from hyperspy_stereo.engines.refinement.prior import sideways_precision
 from hyperspy_stereo.engines.refinement.tracks import Track
-from hyperspy_stereo.solvers import solve_symmetric
+from hyperspy_stereo.runtime.solvers import solve_symmetric
 
 PROBE_NM = 0.7  # of finite differences
 MAX_STEP_NM = 2.0  # contrast is linear in no larger move

@@ -13,8 +13,8 @@ from hyperspy_stereo.image.burnt_in import (
     picture_rows,
 )
 from hyperspy_stereo.image.margins import blank_margins, widened
-from hyperspy_stereo.image.tiles import binned, unbinned
 from hyperspy_stereo.lines.detection.area.lettering import find_lettering
+from hyperspy_stereo.neural.tiles import binned, unbinned
 
 MIN_SAMPLE_SIDE_PX = 640  # of the sample in which drawings are sought; they grow with an image
 MAX_BAR_FRACTION = 0.1  # of an image; more is an even background

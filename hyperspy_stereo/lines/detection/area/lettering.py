@@ -6,10 +6,10 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.ridge_detector import SMALLEST
-from hyperspy_stereo.image.tiles import in_tiles, resized
 from hyperspy_stereo.lines.detection.network import load_shipped, normalised
 from hyperspy_stereo.lines.detection.polarity import has_dark_details
 from hyperspy_stereo.neural.device import checked_device
+from hyperspy_stereo.neural.tiles import in_tiles, resized
 
 WEIGHTS = "lettering-1"
 KIND = "lettering"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.image.tiles import binned, unbinned
 from hyperspy_stereo.lines.detection.area.blank_areas import (
     MIN_FOIL_FRACTION,
     find_filled_patches,
@@ -13,6 +12,7 @@ from hyperspy_stereo.lines.detection.area.blank_areas import (
 )
 from hyperspy_stereo.lines.detection.area.drawings import find_drawings
 from hyperspy_stereo.lines.detection.causes import Cause
+from hyperspy_stereo.neural.tiles import binned, unbinned
 
 BLANK_SEARCH_SIDE_PX = 256  # at least, after binning
 

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.image.tiles import resized
 from hyperspy_stereo.lines.detection.network import scale_shape
 from hyperspy_stereo.lines.detection.pieces import Pieces
 from hyperspy_stereo.lines.detection.scale import reduce_image
+from hyperspy_stereo.neural.tiles import resized
 
 if TYPE_CHECKING:
     from torch import Tensor

@@ -18,6 +18,7 @@ from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
@@ -223,11 +224,14 @@ def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
     reflectors, fit = better
     packing = reflectors.crystal.name
     warnings.warn(
-        f"The crystal does not seem to be {material.name}: its lattice explains "
-        f"{solution.explained:.0%} of the contrast of the Bragg lines, and {packing} explains "
-        f"{fit.explained:.0%}. Orientation, indices and Burgers vectors would be wrong. Give the "
-        f"name or the .cif file of the right phase; built in as {packing} are "
-        f"{', '.join(presets_packed_as(packing))}.",
+        Doubt.REFLECTION_CONTRADICTED.flag(
+            f"The crystal does not seem to be {material.name}: its lattice explains "
+            f"{solution.explained:.0%} of the contrast of the Bragg lines, and {packing} explains "
+            f"{fit.explained:.0%}. Orientation and indices would be wrong, and refine() gives no "
+            "Burgers vectors. Give the "
+            f"name or the .cif file of the right phase; built in as {packing} are "
+            f"{', '.join(presets_packed_as(packing))}."
+        ),
         CalibrationWarning,
         stacklevel=4,
     )
@@ -247,9 +251,12 @@ def _warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: S
         rival = solution.rivals[0]
         angle = nearest_setting(material, rival.matrix, solution.best.matrix)[1]
         messages.append(
-            f"The orientation is unsure: {best} is used, but {_described(solution, rival, hints)}, "
-            f"which is rotated by {angle:.0f}°, fits nearly as well. Indices and Burgers vectors "
-            f"may be wrong. {_what_would_settle(solution, rival, hints)}"
+            Doubt.REFLECTION_CONTRADICTED.flag(
+                f"The orientation is unsure: {best} is used, but "
+                f"{_described(solution, rival, hints)}, which is rotated by {angle:.0f}°, fits "
+                "nearly as well. Indices may be wrong, and refine() gives no Burgers vectors. "
+                f"{_what_would_settle(solution, rival, hints)}"
+            )
         )
     if not is_usual_scale(solution.best.scale) and not solution.has_few_lines:
         given = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))

@@ -163,9 +163,11 @@ def checked_foil(
     scale = lattice.convergence_angle / scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
     if lattice.has_rivals or not is_usual_scale(scale):
         warnings.warn(
-            "The mean pattern does not confirm the given orientation, which is kept, because the "
-            f"indexing is unsure. It suggests that {cause} If so, Burgers vectors are wrong: "
-            f"compare the match with that of {foil!r}.",
+            Doubt.REFLECTION_CONTRADICTED.flag(
+                "The mean pattern does not confirm the given orientation, which is kept, because "
+                f"the indexing is unsure. It suggests that {cause} The lines get no Burgers "
+                f"vectors: compare the match with that of {foil!r}."
+            ),
             CalibrationWarning,
             stacklevel=4,
         )

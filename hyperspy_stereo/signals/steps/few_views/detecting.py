@@ -74,7 +74,7 @@ class Detection:
         return map_with_volume(self.pair, cores, source, record)
 
     def _read_segments(self, views: ViewStack, azimuth: float) -> ViewStack:
-        from hyperspy_stereo.engines.matching.trial import matches_precisely
+        from hyperspy_stereo.lines.matching.trial import matches_precisely
 
         for image in views.data:
             checks.image_array(image, "a view")
@@ -171,7 +171,7 @@ def _what_weights_read(weights: Any) -> set[str]:
     """Return whether given weights read a "scan" or "segments"; without any, both can be read."""
     if weights is None:
         return {"scan", "segments"}
-    from hyperspy_stereo.neural.weights import read_info
+    from hyperspy_stereo.weights.weight_files import read_info
 
     try:
         architecture = read_info(weights, "light_field")["architecture"]

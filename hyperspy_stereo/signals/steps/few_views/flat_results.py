@@ -35,7 +35,7 @@ def warn_if_traced_flat(
         return
     # For a whole scan, the warning of a poor result has named the causes already.
     remedies = [*(causes if n_segments else []), _advise_on_detectors(views, n_segments)]
-    _warn(f"about {recall:.0%} of the visible length is at the correct depth", " ".join(remedies))
+    _warn("half of the visible length or more may be at a wrong depth", " ".join(remedies))
 
 
 def warn_if_matched_flat(maps: ViewStack, lines: DislocationNetwork) -> None:

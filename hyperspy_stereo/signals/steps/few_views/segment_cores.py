@@ -8,7 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine
-from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.rectified import inside_scan, rectified_frame, rectify_many
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals import checks

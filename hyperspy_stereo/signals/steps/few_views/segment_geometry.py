@@ -6,7 +6,6 @@ from enum import StrEnum, auto
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import (
@@ -15,6 +14,7 @@ from hyperspy_stereo.records.warning_classes import (
     warn_user,
 )
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images
 from hyperspy_stereo.scan.segments import amplifiers
 from hyperspy_stereo.scan.segments.orders import (

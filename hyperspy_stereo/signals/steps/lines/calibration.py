@@ -8,7 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.files.axes import refuse_oblong_pixels
 from hyperspy_stereo.geometry.lengths import as_pixel_size
-from hyperspy_stereo.geometry.pixel_size import MAX_PIXEL_NM, METRES, length_name
+from hyperspy_stereo.runtime.units import MAX_PIXEL_NM, METRES, length_name
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.detecting import ATTACHED
 from hyperspy_stereo.signals.view_stack import ViewStack

@@ -7,12 +7,12 @@ import warnings
 import numpy as np
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
-from hyperspy_stereo.image.tiles import binned, binned_maximum
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.detection.finding import ImageLines
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
 from hyperspy_stereo.lines.detection.trust import warnings_for
+from hyperspy_stereo.neural.tiles import binned, binned_maximum
 from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 
 MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns

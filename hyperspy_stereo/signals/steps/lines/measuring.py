@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -20,7 +21,11 @@ from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
-from hyperspy_stereo.lines.projected_length import estimate_hidden_length, estimate_length_error
+from hyperspy_stereo.lines.projected_length import (
+    estimate_hidden_length,
+    estimate_length_error,
+    measure_stray_contrast,
+)
 from hyperspy_stereo.plotting.annotated.counted_lines import Picture
 from hyperspy_stereo.records.provenance import record_of
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, record_warnings
@@ -88,6 +93,21 @@ class Measurement:
         view = view_at_scale(fill_missing(self.image), is_visible, scale, has_dark_lines)
         return describe_pieces(view, self._lines.pieces, scale)
 
+    @cached_property
+    def _stray_contrast(self) -> float:
+        step = self.picture.binning
+
+        def in_picture(lines: Sequence[np.ndarray]) -> np.ndarray:
+            return (np.vstack([np.zeros((0, 2)), *lines]) - (step - 1) / 2) / step
+
+        return measure_stray_contrast(
+            self.picture.grey,
+            self.picture.is_valid,
+            counted=in_picture(self.start.list_counted()),
+            others=in_picture(self.start.list_removed()[0]),
+            pixel=self.start.detected.working_pixel / step,
+        )
+
     def check_result(self) -> None:
         """Refuse an image without an area or a possible pixel size; warn of a density in px."""
         check_dislocation_pixel(self.pixel_size, self.units, self._lines.decisions.scale)
@@ -118,8 +138,10 @@ class Measurement:
         area = state.area.n_pixels / pixel**2
         hidden = estimate_hidden_length(length, area)
         # Masks are the work of an eye too.
-        is_checked = bool(edits) or stereo.get("Detection", {}).get("method") in BY_EYE
-        error = estimate_length_error(length, unsure_length, area, is_checked)
+        is_by_eye = stereo.get("Detection", {}).get("method") in BY_EYE
+        is_checked = bool(edits) or is_by_eye
+        stray_contrast = 0.0 if is_by_eye else self._stray_contrast
+        error = estimate_length_error(length, unsure_length, area, is_checked, stray_contrast)
         return ProjectedLines(
             lines=self.picture.to_positions(counted),
             area=state.area.n_pixels * self.pixel_size**2,

@@ -15,6 +15,7 @@ from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import count_row_partners, of_the_slab
+from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
@@ -80,8 +81,8 @@ def particle_cloud(maps: ViewStack, depth_range):
         if 0.5 < taken <= 1:
             warnings.warn(
                 f"The particles take away {taken:.0%} of the intensity, so the contrast of "
-                "overlapping particles does not add up, and their depths are wrong. If the images "
-                "count intensity from zero, use -np.log(images + 1) instead.",
+                "overlapping particles does not add up, and their depths can be wrong. If the "
+                "images count intensity from zero, use -np.log(images + 1) instead.",
                 ImageQualityWarning,
                 stacklevel=3,
             )
@@ -262,9 +263,11 @@ def _check_tilt_axis(detections: list[Detections], incidence: np.ndarray, side: 
     if rotated <= 1.5 * stated + 3:
         return True
     warnings.warn(
-        f"The tilt axis seems to be at a right angle to the stated one: {rotated} particles have a "
-        f"partner that way, and {stated} as stated, so that depths are wrong. For a horizontal "
-        "axis call align(tilt_axis=90) before detect_particles().",
+        Doubt.VIEWS_UNFIT.flag(
+            f"The tilt axis seems to be at a right angle to the stated one: {rotated} particles "
+            f"have a partner that way, and {stated} as stated, so that depths are wrong. For a "
+            "horizontal axis call align(tilt_axis=90) before detect_particles()."
+        ),
         CalibrationWarning,
         stacklevel=4,
     )
@@ -297,8 +300,10 @@ def _check_directions(match, incidence: np.ndarray, geometry: str, all_depths: b
         symptom = f": their positions disagree by {match.position_error:.0%} of a radius"
     if rotated or unmatched or is_loose:
         warnings.warn(
-            f"The particles do not fit the directions of the views{symptom}. "
-            f"Depths are wrong if {where}",
+            Doubt.VIEWS_UNFIT.flag(
+                f"The particles do not fit the directions of the views{symptom}. "
+                f"Depths are wrong if {where}"
+            ),
             CalibrationWarning,
             stacklevel=4,
         )

@@ -23,7 +23,6 @@ from hyperspy_stereo.image.burnt_in import (
 )
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.ridge_detector import dead_area
-from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.particles.detection.classical import contour_particles, hough_particles
 from hyperspy_stereo.particles.detection.ground import bright_particles, correlate, noise_level
 from hyperspy_stereo.particles.detection.matched import detect_particles
@@ -57,6 +56,7 @@ from hyperspy_stereo.signals.steps.particles.tables import (
     values_at,
 )
 from hyperspy_stereo.signals.view_stack import INCIDENCE, RECORDED, ViewStack
+from hyperspy_stereo.weights.weight_files import read_info
 
 METHODS = {
     "matched": ("false_alarms", "polarity"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.geometry.overlap import common_rectangle
 from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import (
     CONTOUR_POINTS,
@@ -12,7 +13,6 @@ from hyperspy_stereo.particles.profile import (
     Detections,
     ParticleShape,
 )
-from hyperspy_stereo.scan.rectified import common_rectangle
 from hyperspy_stereo.signals.view_stack import ViewStack
 
 SHAPE = ("radius", "spread", "exponent", "blur", "sign")

@@ -7,8 +7,8 @@ from typing import Any
 import numpy as np
 from hyperspy.signals import BaseSignal
 
-from hyperspy_stereo.signals.results.topology import TopologyScore
 from hyperspy_stereo.signals.view_stack import ViewStack
+from hyperspy_stereo.topology.results import TopologyScore
 from hyperspy_stereo.topology.score import ScoreSettings, score_masks
 from hyperspy_stereo.topology.weights import ScoreWeights
 

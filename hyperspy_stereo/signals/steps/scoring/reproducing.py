@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.lines.record.void_depths import VOIDING_DOUBTS
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
+from hyperspy_stereo.records.doubts import doubt_of
 from hyperspy_stereo.records.warning_classes import defer_warnings, warnings_of
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.results.topology import ConditionRanking, NetworkTopology
 from hyperspy_stereo.signals.results.topology_score import (
     CONTACT_PX,
     build_graph,
@@ -27,6 +27,7 @@ from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import INCIDENCE, ViewStack
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
+from hyperspy_stereo.topology.results import ConditionRanking, NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import SelfCheck, Source
 
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
 
 STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
 OF_WHOLE = "Reconstructing the whole"
-VOIDING_DOUBTS = Doubt.NEARLY_FLAT, Doubt.ROTATION_CONTRADICTED
 REASONS_FOR_NO_DEPTH = "unmatched", "low confidence"
 Limits = tuple[float, float] | None
 Score = NetworkTopology | ConditionRanking
@@ -182,11 +182,13 @@ def _check_whole(recording: Recording) -> SelfCheck:
     doubts = {doubt: message for message in messages if (doubt := doubt_of(message))}
     record = lines.provenance["Stereo"]["Reconstruction"]
     recall, precision = (
-        record.get(f"estimated_{name}", np.nan) for name in ("recall", "precision")
+        record.get(f"estimated_{name}") or np.nan for name in ("recall", "precision")
     )
     is_void = any(doubt in doubts for doubt in VOIDING_DOUBTS)
     estimate = 2 * recall * precision / (recall + precision)
-    return SelfCheck(float(estimate), tuple(map(str, doubts.values())), is_void)
+    return SelfCheck(
+        float(estimate), tuple(map(str, doubts.values())), is_void, record.get("quality", np.nan)
+    )
 
 
 def _pair_networks(first: DislocationNetwork, second: DislocationNetwork) -> Halves:

@@ -8,9 +8,9 @@ import numpy as np
 
 from hyperspy_stereo.files.axes import pixel_along
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.records.doubts import Doubt
 from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warn_user
+from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
 

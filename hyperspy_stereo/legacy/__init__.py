@@ -1,1 +1,0 @@
-"""What is kept only for programs written for earlier versions, or for comparison."""

@@ -1,0 +1,1 @@
+"""The published stereo network, which ``reconstruct(matcher="scm")`` uses."""

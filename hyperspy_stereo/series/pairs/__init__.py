@@ -1,1 +1,0 @@
-"""``combine_reflections``: Burgers vectors from the images of a stereo pair per reflection."""
