@@ -6,7 +6,7 @@ from pathlib import Path
 DOCS = Path(__file__).parents[1]
 WIDTH, FLOOR_HEIGHT, GAP = 720, 32, 6  # px
 COLOURS = [
-    *("#fde9c8", "#fbdcc4", "#f9d5c9", "#f7cfd0", "#e6e6e6", "#f5d5de"),
+    *("#fde9c8", "#fbdcc4", "#f9d5c9", "#f7cfd0", "#f5d5de"),
     *("#e4d7ee", "#d9dbf2", "#cfe0f3", "#cbe9e4", "#dcefd0"),
 ]
 

@@ -18,7 +18,8 @@ from skimage.morphology import skeletonize
 
 import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
-from hyperspy_stereo import DislocationMap, DislocationNetwork, demo
+from hyperspy_stereo import DislocationMap, DislocationNetwork
+from hyperspy_stereo.command import demo
 from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
 from hyperspy_stereo.datasets.boundary_image import PIXEL_NM, paint_boundary_image
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
