@@ -20,9 +20,9 @@ from . import weights as weights
 from . import widgets as widgets
 from ._version import __version__ as __version__
 from .particles.distribution.radial_distribution import RadialDistribution as RadialDistribution
-from .records.warning_classes import AlignmentWarning as AlignmentWarning
-from .records.warning_classes import CalibrationWarning as CalibrationWarning
-from .records.warning_classes import ImageQualityWarning as ImageQualityWarning
+from .runtime.warning_classes import AlignmentWarning as AlignmentWarning
+from .runtime.warning_classes import CalibrationWarning as CalibrationWarning
+from .runtime.warning_classes import ImageQualityWarning as ImageQualityWarning
 from .series.reading.indexed_patterns import index_patterns as index_patterns
 from .series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.atomic_image import AtomicImage as AtomicImage

@@ -20,7 +20,7 @@ from types import ModuleType
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubts import watch_doubts
 
 PACKAGE = "hyperspy_stereo"
 SHIPPED_WEIGHTS = Path(__file__).parents[1] / PACKAGE / "weights"
@@ -155,12 +155,11 @@ class ResultStore:
                 file.write(f"{seconds:.2f} {name}\n")
             return result
 
-        log = WarningLog()
         start = time.process_time()
-        with spy_on_warnings() as categories:
+        with watch_doubts() as doubts, spy_on_warnings() as categories:
             result = function(*args, **kwargs)
         seconds = time.process_time() - start
-        if seconds < MIN_STORED_SECONDS or log.messages or categories:
+        if seconds < MIN_STORED_SECONDS or doubts or categories:
             return result
         if Arguments(args, kwargs).digest == call.digest:  # it has not changed them
             unfinished = path.with_name(uuid.uuid4().hex)

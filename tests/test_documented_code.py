@@ -20,7 +20,7 @@ from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, Ster
 from hyperspy_stereo.datasets import example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
 from hyperspy_stereo.lines import DislocationNetwork
-from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.scan.detectors import segment_masks
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.simulation import simulate_scan

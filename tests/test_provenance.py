@@ -14,7 +14,7 @@ import hyperspy_stereo
 from hyperspy_stereo import DislocationNetwork, ParticleCloud, StereoPair, load
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.summaries import format_with_error
+from hyperspy_stereo.runtime.summaries import format_with_error
 
 
 @pytest.fixture(scope="module")

@@ -6,13 +6,14 @@ from scipy import linalg, optimize, sparse
 from scipy.sparse.linalg import splu
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.records.warning_classes import RecordedWarning, WarningLog
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.runtime.solvers import (
     invert_symmetric,
     skip_if_solver_fails,
     solve_symmetric,
     whitening_matrix,
 )
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 SINGULAR = np.ones((2, 2))
 NOT_FINITE = np.full((2, 2), np.nan)
@@ -40,10 +41,10 @@ def test_singular_matrices_are_solved_in_another_way():
     ],
 )
 def test_the_failures_of_the_libraries_skip_a_step_with_a_recorded_warning(fail):
-    log = WarningLog()
-    with pytest.warns(RecordedWarning), skip_if_solver_fails("seek_lines"):
+    with collect_doubts() as doubts, skip_if_solver_fails("seek_lines"):
         fail()
-    assert "'seek lines' was left out" in log.messages[0]
+    assert "'seek lines' was left out" in doubts[0].text
+    assert doubts[0].category is RecordedWarning
 
 
 @pytest.mark.parametrize(

@@ -14,12 +14,12 @@ from hypothesis import strategies as st
 from tifffile import imwrite
 
 import hyperspy_stereo
-from hyperspy_stereo import CalibrationWarning, StereoPair, load
+from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.records.warning_classes import WarningLog, warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.usefixtures("reports_without_figures")
@@ -115,16 +115,6 @@ def assert_true_numbers(report, lines, claims):
         methods = methods.replace(note, "")
     names = rf"\[\d\]|4D-STEM|weights [\w-]+|{hyperspy_stereo.__version__}"
     assert not re.search(r"\d", re.sub(names, "", methods)), methods
-
-
-def test_a_log_has_hidden_warnings_and_none_from_before_it():
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore")
-        outer = WarningLog()
-        warnings.warn("first", CalibrationWarning, stacklevel=1)
-        inner = WarningLog()
-        warnings.warn("second", CalibrationWarning, stacklevel=1)
-    assert (outer.messages, inner.messages) == (["first", "second"], ["second"])
 
 
 @pytest.mark.slow

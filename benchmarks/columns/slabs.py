@@ -21,7 +21,7 @@ from benchmarks.columns.accuracy import FIELD, NEAR, recorded, simulate_image, t
 from hyperspy_stereo import ColumnMap
 from hyperspy_stereo.columns import Optics, projected
 from hyperspy_stereo.crystal import crystal
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.simulation.crystallite import Crystallite, random_crystallite
 from hyperspy_stereo.training.columns.specimens import place_on_slab
 

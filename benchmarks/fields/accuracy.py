@@ -30,7 +30,7 @@ from benchmarks.scans.images import GOOD_DEPTH, POOR_DEPTH, recorded_areas
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 AXIS_ERROR_DEG = 20
 MIN_RECORDED_PX = 512  # smaller images are no whole fields

@@ -29,9 +29,9 @@ from benchmarks.scans.image_ground import save_area
 from hyperspy_stereo import DislocationMap, DislocationNetwork, StereoPair
 from hyperspy_stereo.engines.multiview import stereo_pair
 from hyperspy_stereo.geometry.affine import apply_affine
-from hyperspy_stereo.records.warning_classes import warnings_of
 from hyperspy_stereo.registration import views
 from hyperspy_stereo.registration.by_texture import angle_between_axes
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 FIRST_SEED = 115_400
 N_FIELDS = 8

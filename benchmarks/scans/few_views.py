@@ -40,8 +40,8 @@ from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, StereoPair
 from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.scan.detectors import segment_masks
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.few_views import segment_cores
@@ -146,7 +146,7 @@ def score(lines: DislocationNetwork | None, truth: dict) -> dict[str, float]:
         "flat": line_scores(flat, truth)["depth"],
         **{name: scores[name] for name in ("found", "right", "2sig")},
         "est.": lines.metadata.get_item("Stereo.Reconstruction.estimated_recall") or np.nan,
-        "warns": float(Doubt.NEARLY_FLAT in doubts_of(lines)),
+        "warns": float(DoubtCode.NEARLY_FLAT in doubt_codes_of(lines)),
     }
 
 

@@ -61,11 +61,11 @@ from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.engines.joint_fit.images import fitting
 from hyperspy_stereo.engines.joint_fit.result.image_calibration import FILE
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubts_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 
 ALL_IMAGES = (0, 1, 2, 3, 4, 5)
-OF_NOTES = (Doubt.ONE_ZONE, Doubt.NEW_INDICES)  # warnings that do not doubt the lines
+OF_NOTES = (DoubtCode.ONE_ZONE, DoubtCode.NEW_INDICES)  # warnings that do not doubt the lines
 POOR_DEPTH, GOOD_DEPTH = 0.6, 0.8  # fractions of the length at its depth
 
 
@@ -151,7 +151,7 @@ def accuracy(areas: list[Area], fits: Path) -> None:
             sets.append(set_verdicts(network, truths))
             junctions += list(junction_verdicts(network, truths))
             prediction = network.series.prediction
-            has_warning = any(doubt_of(text) not in OF_NOTES for text in warnings_of(network))
+            has_warning = any(doubt.code not in OF_NOTES for doubt in doubts_of(network))
             verdicts.append((scores["depth"], prediction.passed, has_warning))
             thickness.append(network.foil_thickness / truths[0]["thickness_nm"] - 1)
             print(

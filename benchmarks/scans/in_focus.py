@@ -34,13 +34,13 @@ from benchmarks.scans.proving_ground import (
     simulated_scan,
 )
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 
 MAX_LOSS = 0.15
 SIDES = {"side given": 1, "side left out": None, "side wrong": -1}
-OF_MIRROR = {Doubt.FOCUS_SIDE_UNKNOWN, Doubt.DEPTHS_MIRRORED}
-OF_ROTATION = {*OF_MIRROR, Doubt.ROTATION_UNCERTAIN}
+OF_MIRROR = {DoubtCode.FOCUS_SIDE_UNKNOWN, DoubtCode.DEPTHS_MIRRORED}
+OF_ROTATION = {*OF_MIRROR, DoubtCode.ROTATION_UNCERTAIN}
 TIMED_SEED, TIMED_SHAPE, N_REPEATS = 69_500, (128, 128), 3
 
 
@@ -57,7 +57,7 @@ def score_chain(path: Path, factor: int | None) -> dict[str, float]:
         lines = run_chain(scan, truth, factor and factor * truth["defocus_sign"])
     except ValueError:
         return {"depth": 0.0, "refused": 1, "doubts": 1}
-    stereo, doubts = scan.metadata.Stereo, doubts_of(lines)
+    stereo, doubts = scan.metadata.Stereo, doubt_codes_of(lines)
     error = (stereo.scan_rotation - truth["rotation_deg"] + 180) % 360 - 180
     is_mirrored, is_open = abs(error) > 90, bool(doubts & OF_MIRROR)
     if is_mirrored and is_open:
@@ -78,7 +78,7 @@ def score_true_rotation(path: Path) -> dict[str, float]:
     scan, truth = load_scan(path)
     scan.calibrate_disc(truth["alpha_mrad"]).calibrate_rotation(truth["rotation_deg"])
     lines = scan.reconstruct()
-    is_contradicted = Doubt.ROTATION_CONTRADICTED in doubts_of(lines)
+    is_contradicted = DoubtCode.ROTATION_CONTRADICTED in doubt_codes_of(lines)
     return {"depth": line_scores(lines, truth)["depth"], "contradicted": is_contradicted}
 
 

@@ -45,8 +45,8 @@ from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 
 POOR = 0.5  # of `depth`; such a result must warn
 JUNCTION_COUNTS = ["junctions", "true", "expected"]
@@ -61,7 +61,7 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
     except ValueError:  # a refusal has found nothing, and says why
         return line_scores(None, truth) | {"est.": np.nan, "warns": 1.0}
     estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall") or np.nan
-    is_told = Doubt.POORLY_TRACED in doubts_of(lines) or lines.n_lines == 0
+    is_told = DoubtCode.POORLY_TRACED in doubt_codes_of(lines) or lines.n_lines == 0
     scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
     scores |= lengths_by_kind(lines, truth)
     return scores | _density_scores(lines, truth) | junction_counts(lines, truth)

@@ -27,7 +27,7 @@ from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import nearest_zone_axis
 
 MAX_ERROR_DEG = 3.0

@@ -44,7 +44,7 @@ from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MIN_RIGHT = 0.7  # of a line, true or reported, that counts as having its vector
 PARTIAL_COVERAGE = 1 / 3  # of a true line by one reported line: it has its vector in part

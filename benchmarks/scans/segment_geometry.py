@@ -31,7 +31,7 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.lines.summary import DOUBTS_OF_DEPTHS
-from hyperspy_stereo.records.warning_classes import doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import read_sectors
@@ -78,7 +78,7 @@ def score(views: StereoPair, truth: dict) -> tuple[float, bool]:
     """Return the length at its depth, and whether the result doubts its depths or is refused."""
     with suppress(ValueError):
         lines = views.detect_dislocations().reconstruct()
-        is_doubted = bool(doubts_of(lines) & DOUBTS_OF_DEPTHS.keys()) or lines.n_lines == 0
+        is_doubted = bool(doubt_codes_of(lines) & DOUBTS_OF_DEPTHS.keys()) or lines.n_lines == 0
         return line_scores(lines, truth)["depth"], is_doubted
     return 0.0, True
 

@@ -28,7 +28,7 @@ from benchmarks.specimens.ground import N_SPECIMENS, plan_specimen, specimen_pat
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 NOTES = "crystal", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
 POOR_RIGHT = 0.7

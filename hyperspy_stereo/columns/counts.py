@@ -5,7 +5,6 @@ Tables have a row for each column of each frame. Positions and `pixel` are in An
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -19,7 +18,8 @@ from hyperspy_stereo.columns.multislice import wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.columns.scattering import CURVE_ERROR, ScanSettings, cross_sections
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -62,12 +62,11 @@ def counts_by_cross_section(
     measured = table["cross_section"].to_numpy()
     finest = 1e3 * wavelength(settings.beam_energy) / (4 * settings.convergence_angle)
     if pixel > 1.1 * finest:
-        warnings.warn(
+        report_doubt(
             f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
             f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
             "scatter by more than a tenth, and counts are less certain than stated.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     measured = measured / scale
     sigma = table["cross_section_sigma"].to_numpy() / scale
@@ -118,10 +117,9 @@ def counts_without_calibration(
         columns |= summarise_counts(resolved.probability(measured), crystal)
         consequence = f"so atoms are counted by the {n_peaks} peaks of the histogram"
     cause, remedy = lack.args
-    warnings.warn(
+    report_doubt(
         f"{cause}, {consequence}. Choose components= from plot_histogram(), or give {remedy}.",
         CalibrationWarning,
-        stacklevel=3,
     )
     return columns, n_peaks
 
@@ -130,7 +128,7 @@ def _warn_of_other_lattice(table: pd.DataFrame, crystal: ProjectedCrystal) -> No
     # cross-sections need no lattice, and a twinned particle has none
     lattice = find_lattice(table[table["frame"] == table["frame"].min()][["x", "y"]].to_numpy())
     if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
-        warnings.warn(reason, CalibrationWarning, stacklevel=4)
+        report_doubt(reason, CalibrationWarning)
 
 
 def _from_zero(curve: Sequence[float]) -> np.ndarray:
@@ -142,11 +140,10 @@ def _from_zero(curve: Sequence[float]) -> np.ndarray:
         )
     if values[0] <= 0.3 * (values[1] - values[0]):
         return values
-    warnings.warn(
+    report_doubt(
         f"The curve begins at {values[0]:.3g}, not at 0, so this is taken as the cross-section of "
         "one atom. Give curve=np.r_[0, curve] to say so.",
         CalibrationWarning,
-        stacklevel=4,
     )
     return np.append(0.0, values)
 

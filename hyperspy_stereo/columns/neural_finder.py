@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -19,9 +18,8 @@ from hyperspy_stereo.columns.lattice import Lattice, find_lattice
 from hyperspy_stereo.columns.neural_input import CLEAREST, PIXEL, network_input
 from hyperspy_stereo.image.peaks import find_peaks
 from hyperspy_stereo.neural.tiles import in_tiles, resized
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.weights.weight_files import file_of, load_weights, restore, stamp_of
 
 if TYPE_CHECKING:
@@ -105,11 +103,10 @@ def find_by_network(
     # nearer ones may be the light columns of the same particle
     astray = clear[cKDTree(places).query(clear)[0] > 2.8]
     if len(astray) >= 15 and find_lattice(astray) is not None:
-        warnings.warn(
+        report_doubt(
             f"{len(astray)} columns belong to a different lattice, and are left out. "
             "Are there two particles or grains? Crop the image to one of them with isig[...].",
             ImageQualityWarning,
-            stacklevel=3,
         )
     rows, columns = np.floor(places.T[::-1] / PIXEL).astype(int)
     rows, columns = np.clip(rows, 0, found.shape[1] - 1), np.clip(columns, 0, found.shape[2] - 1)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -14,7 +13,8 @@ from scipy.optimize import least_squares
 
 from hyperspy_stereo.columns.counting import particles_among
 from hyperspy_stereo.columns.lattice import find_lattice
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 NO_SHAPE = "none of these"
 MIN_COLUMNS = 15
@@ -91,11 +91,10 @@ def check_particle(positions: np.ndarray, field: np.ndarray) -> None:
             f"the columns form {number} separate particles: crop the map to one with isig[...]."
         )
     if np.minimum(positions, field - positions).min() < MIN_MARGIN_ANGSTROM:
-        warnings.warn(
+        report_doubt(
             "The columns reach the edge of the image, whose outline may be taken for that of the "
             "particle. Give an image that shows all of it.",
             ImageQualityWarning,
-            stacklevel=3,
         )
 
 

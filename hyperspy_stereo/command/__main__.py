@@ -22,7 +22,6 @@ from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
-from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.runtime.parsing import StrictParser
 from hyperspy_stereo.runtime.progress import seldom_collecting_garbage
 from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
@@ -66,7 +65,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except ValueError as repetition:
         sys.stderr.write(f"{parser.prog}: {repetition}\n")
         return BAD_INPUT
-    log = WarningLog()
     printed: set[str] = set()
 
     def print_once(message: object, *_: Any, **__: Any) -> None:
@@ -81,9 +79,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
             warnings.simplefilter("ignore", SyntaxWarning)
             return {"batch": _batch, "series": _series}.get(options.command, _single)(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
-        if options.command != "batch":  # no result will list them, and they may name the cause
-            for message in log.messages:
-                print_once(message)
         print_line(f"{parser.prog}: {error}", sys.stderr)
         return BAD_INPUT
     except KeyboardInterrupt:

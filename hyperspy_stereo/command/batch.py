@@ -32,8 +32,8 @@ from hyperspy_stereo.command.receipt import (
 from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.runtime.cluster import as_finished
+from hyperspy_stereo.runtime.doubts import collect_doubts
 
 SUMMARY = "summary.csv"
 SUMMARY_COLUMNS = (
@@ -59,14 +59,14 @@ class Task:
 
 def run_task(task: Task) -> Row:
     """Run a job; return its key figures, or its error with the warnings that came before."""
-    log = WarningLog()
     try:
-        result = reconstruct(task.job)
-        write_result(result, task.folder)
-        summary = result.summary()
-        write_receipt(task.folder, task.signature, summary)
+        with collect_doubts() as doubts:
+            result = reconstruct(task.job)
+            write_result(result, task.folder)
+            summary = result.summary()
+            write_receipt(task.folder, task.signature, summary)
     except Exception as error:  # whatever it is, the other jobs go on
-        return _failure(error) | {"warnings": list(dict.fromkeys(log.messages))}
+        return _failure(error) | {"warnings": [doubt.text for doubt in dict.fromkeys(doubts)]}
     return summary | {"status": "done"}
 
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.outputs import Result
-from hyperspy_stereo.records.warning_classes import set_warnings, warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts, report_doubt, report_doubts
 from hyperspy_stereo.series.reading.sheets.cells import (
     ENERGY_LIMITS_KEV,
     locate,
@@ -183,19 +185,27 @@ class Job:
             raise ValueError('Only lines of the U-Net are refined: leave out method "ridge".')
 
 
+@contextmanager
+def keep_doubts_for_report() -> Iterator[list[Doubt]]:
+    """Hold back the doubts of a job for its report. If it fails, they may name the cause."""
+    # The notices of other libraries mean nothing on a command line.
+    warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
+    try:
+        with collect_doubts() as doubts:
+            yield doubts
+    except Exception:
+        report_doubts(doubts)
+        raise
+
+
 def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
     """Find the lines in the files of a job, or in a `scan` that is loaded already."""
-    from hyperspy_stereo.records import warning_classes
-
-    log = warning_classes.WarningLog()
-    # They stand in the result and its report. Others' notices mean nothing on a command line.
-    warnings.filterwarnings("ignore", category=warning_classes.RecordedWarning)
-    warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    if job.scan is None:
-        result = _reconstruct_pair(job)
-    else:
-        result = _reconstruct_scan(load_scan(job.scan, job) if scan is None else scan, job)
-    set_warnings(result.network, [*log.messages, *warnings_of(result.network)])
+    with keep_doubts_for_report() as doubts:
+        if job.scan is None:
+            result = _reconstruct_pair(job)
+        else:
+            result = _reconstruct_scan(load_scan(job.scan, job) if scan is None else scan, job)
+    set_doubts(result.network, [*doubts, *doubts_of(result.network)])
     return result
 
 
@@ -297,7 +307,7 @@ def _refined(
     scan: Diffraction4DStereo, lines: DislocationNetwork, foil: FoilOrientation | None, job: Job
 ) -> DislocationNetwork:
     """Return the refined lines; if that is refused, those that were traced, with a warning."""
-    from hyperspy_stereo.records.warning_classes import CalibrationWarning
+    from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
     try:
         if foil is None and job.crystal is not None:
@@ -305,7 +315,7 @@ def _refined(
         return scan.refine(lines, foil, False)
     except ValueError as refusal:
         message = f"The lines are saved as traced, because they could not be refined. {refusal}"
-        warnings.warn(message, CalibrationWarning, stacklevel=2)
+        report_doubt(message, CalibrationWarning)
         return lines
 
 

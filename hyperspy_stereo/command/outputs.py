@@ -317,7 +317,7 @@ def print_result(result: Result) -> None:
     from hyperspy_stereo.lines.series.prediction import describe_prediction
     from hyperspy_stereo.lines.summary import summary_figures
     from hyperspy_stereo.plotting.report.calibration import calibration_rows
-    from hyperspy_stereo.records.summaries import describe_explained
+    from hyperspy_stereo.runtime.summaries import describe_explained
 
     for message in result.warnings:
         print_warning(message)

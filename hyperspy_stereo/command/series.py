@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Mapping, Sequence
 from itertools import cycle
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command import outputs
-from hyperspy_stereo.command.job import Job, enter_calibration, load_scan
+from hyperspy_stereo.command.job import Job, enter_calibration, keep_doubts_for_report, load_scan
 from hyperspy_stereo.command.noted_series import NotedSeries
-from hyperspy_stereo.records.warning_classes import (
-    RecordedWarning,
-    WarningLog,
-    set_warnings,
-    warnings_of,
-)
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
 
 if TYPE_CHECKING:
     from hyperspy_stereo.series.reading.indexed_patterns import IndexedPatterns
@@ -95,51 +89,51 @@ def reconstruct_jobs(
     """Load the scan or the image of each job, and return the network of all."""
     from hyperspy_stereo.series.reconstructing import reconstruct_series
 
-    log, scans, job = WarningLog(), [], jobs[0]
-    # They stand in the result and its report. Others' notices mean nothing on a command line.
-    warnings.filterwarnings("ignore", category=RecordedWarning)
-    warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    if noted is None:
-        of_notes: dict[str, Any] = {
-            "g": [each.g for each in jobs],
-            "zone_axis": [each.zone_axis for each in jobs],
-        }
-        for each in jobs:
-            assert each.scan is not None
-            scans.append(load_scan(each.scan, each))
-            each.check_for_refining(scans[-1])
-    else:
-        scans, of_notes = noted.load(jobs)
-    of_loading = list(log.messages)
-    if noted is not None and "patterns" in of_notes:
-        of_notes["patterns"] = noted.index_patterns(scans, of_notes, job)
-        if on_indexed is not None:
-            on_indexed(of_notes["patterns"])
-    has_one_angle = len({each.alpha for each in jobs}) == 1
-    for scan, each in zip(scans, jobs, strict=True):
-        if scan.axes_manager.navigation_dimension == 0:  # an image has no patterns to calibrate
-            continue
-        try:
-            enter_calibration(scan, each, needs_disc=not has_one_angle)
-        except ValueError as refusal:
-            # A scan that shows no disc fails again in the series, which names it and leaves it out.
-            is_plain_disc = has_one_angle and each.vacuum is None and each.clean is None
-            if scan.metadata.has_item("Stereo.Disc") or not is_plain_disc:
-                raise ValueError(f"{each.scan}: {refusal}") from None
-    assert job.crystal is not None
-    network = reconstruct_series(
-        scans,
-        job.crystal,
-        job.alpha if has_one_angle else None,
-        job.defocus_sign,
-        min_probability=min_probability,
-        foil_thickness=job.thickness,
-        show_progressbar=False,
-        device=job.device,
-        weights=job.weights,
-        **of_notes,
-    )
-    recorded = warnings_of(network)
-    further = [text for text in of_loading if not any(each.endswith(text) for each in recorded)]
-    set_warnings(network, [*further, *recorded])
+    scans, job = [], jobs[0]
+    with keep_doubts_for_report() as doubts:
+        if noted is None:
+            of_notes: dict[str, Any] = {
+                "g": [each.g for each in jobs],
+                "zone_axis": [each.zone_axis for each in jobs],
+            }
+            for each in jobs:
+                assert each.scan is not None
+                scans.append(load_scan(each.scan, each))
+                each.check_for_refining(scans[-1])
+        else:
+            scans, of_notes = noted.load(jobs)
+        of_loading = list(doubts)
+        if noted is not None and "patterns" in of_notes:
+            of_notes["patterns"] = noted.index_patterns(scans, of_notes, job)
+            if on_indexed is not None:
+                on_indexed(of_notes["patterns"])
+        has_one_angle = len({each.alpha for each in jobs}) == 1
+        for scan, each in zip(scans, jobs, strict=True):
+            if scan.axes_manager.navigation_dimension == 0:  # an image has no patterns to calibrate
+                continue
+            try:
+                enter_calibration(scan, each, needs_disc=not has_one_angle)
+            except ValueError as refusal:
+                # A scan without a disc fails again in the series, which leaves it out by name.
+                is_plain_disc = has_one_angle and each.vacuum is None and each.clean is None
+                if scan.metadata.has_item("Stereo.Disc") or not is_plain_disc:
+                    raise ValueError(f"{each.scan}: {refusal}") from None
+        assert job.crystal is not None
+        network = reconstruct_series(
+            scans,
+            job.crystal,
+            job.alpha if has_one_angle else None,
+            job.defocus_sign,
+            min_probability=min_probability,
+            foil_thickness=job.thickness,
+            show_progressbar=False,
+            device=job.device,
+            weights=job.weights,
+            **of_notes,
+        )
+    recorded = doubts_of(network)  # there, a doubt about one scan follows the name of that scan
+    further = [
+        new for new in of_loading if not any(old.text.endswith(new.text) for old in recorded)
+    ]
+    set_doubts(network, [*further, *recorded])
     return network

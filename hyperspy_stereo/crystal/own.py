@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
@@ -23,7 +22,8 @@ from hyperspy_stereo.crystal.slip.structure_types import (
 )
 from hyperspy_stereo.crystal.structure import SAME, Crystal, Site, coincide
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, RecordedWarning
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup
@@ -200,7 +200,7 @@ def crystal_from_phase(phase: Phase) -> Crystal:
         phase.name or "phase", cell, phase.space_group, phase.structure, positions
     )
     if note:
-        warnings.warn(note, RecordedWarning, stacklevel=3)
+        report_doubt(note, RecordedWarning)
     return made
 
 
@@ -224,7 +224,7 @@ def crystal_from_cif(path: str | Path) -> Crystal:
         raise FileNotFoundError(f"there is no file {str(path)!r} (looked in {Path.cwd()}).")
     made, note = _read_cif(path, path.stat().st_mtime_ns)
     if note:
-        warnings.warn(note, RecordedWarning, stacklevel=3)
+        report_doubt(note, RecordedWarning)
     return made
 
 
@@ -275,10 +275,9 @@ def crystal_from_lattice(
             "'P63/mmc'."
         ) from error
     if np.shape(lattice) == (6,) and min(lattice[:3]) > LIMITS.likely_angstrom:
-        warnings.warn(
+        report_doubt(
             f"the shortest edge of this cell is {min(lattice[:3]):g} nm: are these Angstrom?",
             CalibrationWarning,
-            stacklevel=2,
         )
     made = _bare(name, lattice, group)
     return with_burgers_vectors(made, fitting_setting(made, group))

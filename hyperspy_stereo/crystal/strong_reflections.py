@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from functools import lru_cache
 from itertools import combinations
@@ -13,7 +12,8 @@ from hyperspy_stereo.crystal.extinction import structure_factor
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 Indices = tuple[int, int, int]
 
@@ -45,11 +45,10 @@ def warn_if_faint(material: Crystal, hkl: Sequence[int]) -> None:
     if is_faint(material, hkl):
         given = plane_label(material.plane_indices(hkl), material.hexagonal)
         strongest = plane_label(strong_reflections(material)[0], material.hexagonal)
-        warnings.warn(
+        report_doubt(
             f"{given} of {material.name} is a faint reflection, and shows dislocations poorly. It "
             f"has {relative_strength(material, hkl):.0%} of the structure factor of {strongest}.",
             ImageQualityWarning,
-            stacklevel=3,
         )
 
 

@@ -22,8 +22,8 @@ from hyperspy_stereo.datasets.trial import (
 )
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.modes import MODES, is_scanned
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.checks import wanted
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.simulation.checks import bounded, require

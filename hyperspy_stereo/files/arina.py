@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-import warnings
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,8 +25,9 @@ from hyperspy_stereo.files.recording import (
     stated_shape,
     whole_rows,
 )
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES, length_name
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 MASTER_FILE = "master file of a Dectris camera"
 DATA_FILE_ENDING = re.compile(r"_data_\d{6}$")
@@ -275,11 +275,10 @@ def _calibrated_step(scan: h5py.Group, file_name: str) -> float | None:
     flag = value_of(scan, "IsPixelSizeCalibrated")
     if step is None or flag in (None, 1) or str(flag).lower() in ("1", "true"):
         return step
-    warnings.warn(
+    report_doubt(
         f"{file_name} says that its scan step of {step:.4g} nm is not calibrated, so lengths are "
         "in px. Set scale and units of both scan axes, or give --pixel.",
         CalibrationWarning,
-        stacklevel=7,
     )
     return None
 

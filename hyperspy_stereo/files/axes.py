@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import math
 import re
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import (
     MAX_PIXEL_NM,
     METRES,
@@ -17,6 +16,7 @@ from hyperspy_stereo.runtime.units import (
     known_pixel_size,
     length_name,
 )
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
@@ -128,7 +128,7 @@ def set_step(axes: Sequence[UniformDataAxis], step: float, file_name: str) -> No
         if not math.isclose(x, y, rel_tol=STEP_TOLERANCE):
             raise ValueError(f"{message} That would distort the lines: rebin to square pixels.")
         if not all(math.isclose(own, step, rel_tol=STEP_TOLERANCE) for own in (x, y)):
-            warnings.warn(message, CalibrationWarning, stacklevel=2)
+            report_doubt(message, CalibrationWarning)
     for axis, name in zip(axes, "xy", strict=True):
         axis.name = name
         axis.scale = math.copysign(step, axis.scale)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import glob
 import math
 import re
-import warnings
 from pathlib import Path, PureWindowsPath
 from typing import Any
 from xml.etree import ElementTree
@@ -24,8 +23,9 @@ from hyperspy_stereo.files.recording import (
     stated_shape,
     whole_rows,
 )
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, RecordedWarning
 
 SIDE_PX = 128
 FRAME = np.dtype([("data", "<f4", (SIDE_PX, SIDE_PX)), ("footer", "<f4", (2, SIDE_PX))])
@@ -70,7 +70,7 @@ def _warn_of_unsure_pair(header: Path) -> None:
     else:
         return
     message = f"{fact}. If that is another scan, give each .xml and its .raw the same name."
-    warnings.warn(message, RecordedWarning, stacklevel=6)
+    report_doubt(message, RecordedWarning)
 
 
 def header_file(raw: Path) -> Path | None:
@@ -204,12 +204,11 @@ def _step(root: Element, shape: Shape, name: str) -> float | None:
     fractions = [fraction for _, fraction in fitting if fraction] or [1.0]
     steps = [field_of_view / METRES["nm"] * fraction / max(shape) for fraction in fractions]
     if len(set(fractions)) > 1:
-        warnings.warn(
+        report_doubt(
             f'{name} does not say in which mode it was scanned. The scan_size of "acquire" gives '
             f'the step of {steps[0]:.4g} nm that is used; that of "search" gives {steps[1]:.4g} '
             "nm. If it was a search, set the scale of both scan axes to that.",
             CalibrationWarning,
-            stacklevel=6,
         )
     return steps[0]
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import posixpath
-import warnings
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +13,9 @@ from hyperspy_stereo.files import hdf5
 from hyperspy_stereo.files.hdf5 import value_of
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.recording import Recording, positive_number
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import length_name
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 # Not plain "voltage" or "energy", which may be a sensor's bias or an energy loss.
 VOLTAGE_NAMES = ("beam_energy", "accelerating_voltage", "acceleration_voltage", "high_tension")
@@ -118,11 +118,10 @@ def _find_scan(file: h5py.File, path: Path) -> h5py.Dataset:
             f"load({path.name!r}, dataset_path={largest.name!r})."
         )
     if others:
-        warnings.warn(
+        report_doubt(
             f"{path.name} contains several arrays that may be the scan: {_listed(candidates)}. The "
             "first and largest is loaded; dataset_path= chooses another.",
             RecordedWarning,
-            stacklevel=6,
         )
     return largest
 

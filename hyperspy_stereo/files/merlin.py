@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
@@ -17,7 +16,8 @@ from numpy.typing import NDArray
 
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.recording import whole_rows
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
 _STAMPS = 10_000
@@ -250,12 +250,11 @@ def scan_rows(
     if wanted > frames:
         if navigation_shape is None:  # a part of the scan
             if frames == info.frames:
-                warnings.warn(
+                report_doubt(
                     f"The header of {name} announces a scan of {columns} x {rows} positions, but "
                     f"there are {frames} frames, which are loaded as a series. Give "
                     "navigation_shape=(columns, rows) if they are a scan.",
                     RecordedWarning,
-                    stacklevel=5,
                 )
             return None
         complete = frames // columns
@@ -451,12 +450,11 @@ def in_recorded_order(parts: Sequence[MibInfo]) -> Sequence[MibInfo]:
     paths = [part.path for part in parts]
     if len({part.number for part in parts}) == 1 and len(set(paths)) == len(paths):
         if paths == sorted(paths) != natsorted(paths):
-            warnings.warn(
+            report_doubt(
                 "The files are separate acquisitions, and are joined in the order given, which is "
                 f"not that of their numbers: {', '.join(path.name for path in paths[:4])}, ... "
                 "Load them by a name with a wildcard to have them sorted.",
                 RecordedWarning,
-                stacklevel=6,
             )
         return parts
     parts = sorted(parts, key=lambda part: part.number)
@@ -500,11 +498,10 @@ def joined(parts: Sequence[MibInfo]) -> MibInfo:
     # Where each file has a header of its own, that does not describe them all.
     shared = first.announced is not None and first.announced > first.frames
     if shared and first.number > 1 and sum(part.frames for part in parts) != first.announced:
-        warnings.warn(
+        report_doubt(
             f"{first.path.name} begins with frame {first.number}: the start of the acquisition is "
             "missing, and the scan begins there.",
             RecordedWarning,
-            stacklevel=5,
         )
     return replace(
         first,
@@ -557,23 +554,21 @@ def _warn_of_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> N
     paused = rows_by_pauses(info, first, last)
     if paused is not None and paused[1] != rows.length and rows.rows > 1:
         start, length = paused
-        warnings.warn(
+        report_doubt(
             f"navigation_shape=({rows.columns}, {rows.rows}) means rows of {rows.columns} "
             f"patterns, but by its time stamps {name} contains rows of {length}, and the scan "
             "comes out scrambled. Give (columns, rows), here "
             f"navigation_shape=({length}, {(last - start) // length}).",
             RecordedWarning,
-            stacklevel=5,
         )
     elif not info.cut and (before or each or after > 0):
         counts = {"before the scan": before, "after each of its rows": each, "after it": after}
         where = ", ".join(f"{n} {when}" for when, n in counts.items() if n > 0)
-        warnings.warn(
+        report_doubt(
             f"{name} contains {last - first} frames in rows of {rows.length}, more than the "
             f"{rows.columns} x {rows.rows} positions of its scan. Left out are {where}; "
             f"navigation_shape=({last - first}, 1) loads all.",
             RecordedWarning,
-            stacklevel=5,
         )
 
 

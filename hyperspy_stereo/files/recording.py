@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-import warnings
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -94,19 +94,17 @@ def whole_rows(
     n_expected = max(n_positions, n_planned or 0)
     if n_frames < n_expected or remark:
         of_all = f" of {n_expected}" if n_frames < n_expected else ""
-        warnings.warn(
+        report_doubt(
             f"{name} is cut short: it contains {n_frames} complete frames{of_all}, and {n_rows} "
             f"whole rows of {columns} are loaded. {remark}Unless the scan was stopped, check its "
             "shape, or copy it again.",
             RecordedWarning,
-            stacklevel=6,
         )
     elif n_frames > n_positions:
-        warnings.warn(
+        report_doubt(
             f"{name} contains {n_frames} frames, of which the last {n_frames - n_positions} are "
             f"left out: they are beyond the {columns} columns x {rows} rows of the scan. If that "
             f"is not its shape, {GIVE_THE_SHAPE}.",
             RecordedWarning,
-            stacklevel=6,
         )
     return n_rows

@@ -7,7 +7,6 @@ import csv
 import io
 import json
 import re
-import warnings
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -16,7 +15,8 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.files.tables import END_KEY, END_MARK
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 DECIMAL_COMMA = re.compile(r"\s*[-+]?\d*,\d+([eE][-+]?\d+)?\s*")
 THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")  # 54,064 may be that, 0,064 cannot
@@ -67,10 +67,9 @@ class TextTable:
                     self.description[key.strip()] = json.loads(value)
                 except json.JSONDecodeError:
                     where = f"line {reader.line_num} of {path.name}"
-                    warnings.warn(
+                    report_doubt(
                         f"{where} is not as it was saved, and is left out: {line[:60]}",
                         RecordedWarning,
-                        stacklevel=5,
                     )
         self.blob = "".join(blob)
         if not self.description:
@@ -86,10 +85,9 @@ class TextTable:
         remedy = f"copy the file again or, if it is meant so, add the line '{END_MARK}'"
         if not self._ends_a_line and is_marked:
             raise ValueError(f"it ends within a line, without the mark of its end: {remedy}")
-        warnings.warn(
+        report_doubt(
             f"{self._file_name} may have lost its end, after {len(self._rows)} rows: {remedy}.",
             RecordedWarning,
-            stacklevel=5,
         )
 
     def optional_columns(self, names: Sequence[str]) -> np.ndarray:

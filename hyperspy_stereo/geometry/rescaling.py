@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass, replace
 from numbers import Real
 from typing import Any
@@ -12,8 +11,10 @@ import numpy as np
 from hyperspy_stereo.geometry import views
 from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
 from hyperspy_stereo.geometry.views import ViewGeometry, stereo_angle
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
 from hyperspy_stereo.runtime.units import METRES, length_name
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 CALIBRATION = ("pixel_size", "units", "incidence", "geometry")
 
@@ -23,14 +24,13 @@ class Calibrated:
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name in CALIBRATION and name in vars(self):
-            log = WarningLog()
-            warnings.warn(
+            doubt = Doubt(
                 f"Setting {name} leaves all coordinates as they are. To correct a calibration, use "
                 "result = result.rescale(pixel_size=..., stereo_angle=..., units=...).",
                 CalibrationWarning,
-                stacklevel=2,
             )
-            log.added_to(self, "calibration")
+            report_doubts([doubt])
+            add_doubts(self, "calibration", [doubt])
         super().__setattr__(name, value)
 
 

@@ -13,7 +13,8 @@ from tqdm import tqdm
 
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.noise.sparse_counts import find_sparse_counts
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MIN_GAIN_SIGNIFICANCE = 2.0  # in standard errors, of the network over the blur on held-out tiles
 # Differences of these orders respond alike to white noise, and the first more to anything else.
@@ -187,7 +188,7 @@ def denoised(
 def _warn_if_no_gain(gains: NDArray, width: float) -> None:
     """Warn unless the network has clearly lowered the squared errors of the held-out pixels."""
     if gains.mean() <= MIN_GAIN_SIGNIFICANCE * gains.std() / np.sqrt(len(gains)):
-        warn_user(
+        report_doubt(
             f"The network could not be shown to beat a Gaussian blur of {width:.2g} px, so the "
             "result may be no better than that. It learns more from a larger image, from more "
             "views, or in more steps.",
@@ -209,7 +210,7 @@ def _warn_if_not_white(views: NDArray, drawn_noise: NDArray, counted: NDArray[np
         )
         ratios.append(own / max(drawn, 1e-30))
     if ratios[0] > (MAX_COLOUR + 3 / np.sqrt(counted.sum())) * ratios[1]:
-        warn_user(
+        report_doubt(
             "The noise cannot be told from the finest detail: neighbouring pixels share it, or the "
             "specimen has a texture as fine. The result may be worse than a blur. If the camera or "
             "an earlier step has blurred the images, bin them first.",

@@ -21,7 +21,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_in_fields
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.runtime.provenance import stereo_entry
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.scan.rectified import inside_scan
 

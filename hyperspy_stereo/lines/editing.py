@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -16,9 +15,8 @@ from hyperspy_stereo.lines.fit.refined_network import refine_network
 from hyperspy_stereo.lines.fit.reprojection import Projection, in_space
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.record.point_values import UNKNOWN
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -95,11 +93,10 @@ def with_drawn_line(
     confidence = drawn_confidence(views.images, paths)
     result.confidence[-len(xyz) :] = confidence
     if confidence < 0.5:
-        warnings.warn(
+        report_doubt(
             f"The views do not both show a line there: the drawn one has a confidence of "
             f"{confidence:.2f}, and its depth may be wrong. undo() takes it back.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     return result
 

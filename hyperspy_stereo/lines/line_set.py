@@ -30,14 +30,10 @@ from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.records.warning_classes import (
-    WarningLog,
-    set_warnings,
-    warnings_of,
-)
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import DoubtCode, watch_doubts
+from hyperspy_stereo.runtime.provenance import WithProvenance, note_rescaling
 from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
@@ -205,12 +201,11 @@ class LineSet(Calibrated, WithProvenance):
         hand_on_rescaled(self, network, change)
         note_rescaling(network, change)
         if network.series is not None and change.changes_angle:
-            log = WarningLog()
-            warn_if_failed(network.series.agreement)
-            others = [
-                text for text in warnings_of(network) if doubt_of(text) != Doubt.TILT_CHECK_FAILED
-            ]
-            set_warnings(network, [*others, *log.messages])
+            with watch_doubts() as of_check:
+                warn_if_failed(network.series.agreement)
+            earlier = doubts_of(network)
+            others = [doubt for doubt in earlier if doubt.code != DoubtCode.TILT_CHECK_FAILED]
+            set_doubts(network, [*others, *of_check])
         return network
 
     # Lines -----------------------------------------------------------------------------------

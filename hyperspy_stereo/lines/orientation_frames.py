@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -14,7 +13,8 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -38,11 +38,10 @@ def in_views(foil: FoilOrientation, network: LineSet) -> FoilOrientation:
     errors = {frame: _error(reading, network) for frame, reading in readings.items()}
     frame = foil.frame or _likelier_frame(errors, "views", geometry.scan_angle)
     if network.crystal_frame is not None and errors[frame] > CONTRADICTING_DEG:
-        warnings.warn(
+        report_doubt(
             f"The given orientation is {errors[frame]:.0f}° from the one that these lines have "
             "from their scan, and is used in its place. Leave it out, or give s.foil_orientation.",
             CalibrationWarning,
-            stacklevel=4,
         )
     return readings[frame]
 
@@ -80,12 +79,11 @@ def _likelier_frame(errors: dict[str, float], usual: str, scan_angle: float) -> 
     if errors[other] < CONTRADICTING_DEG and errors[usual] > max(EXACT_DEG, 2 * errors[other]):
         return other
     if abs(scan_angle) > 90 and errors[other] < EXACT_DEG and errors[usual] > errors[other] - 1:
-        warnings.warn(
+        report_doubt(
             f"The views of this scan are rotated by {scan_angle:.0f}°, and the azimuth of g is "
             f"taken in the {usual}. If it is that in the {other}, all indices are wrong: give "
             f'FoilOrientation(..., frame="{other}"), or s.foil_orientation.',
             CalibrationWarning,
-            stacklevel=5,
         )
     return usual
 

@@ -48,25 +48,20 @@ from hyperspy_stereo.lines.series.nodes import (
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.partials import find_confirmed_partials
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import (
-    Choice,
-    choices_of,
-    is_by_geometry,
-    series_of,
-)
+from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_of
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.provenance import is_from_light_field
-from hyperspy_stereo.records.summaries import (
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.provenance import is_from_light_field
+from hyperspy_stereo.runtime.summaries import (
     format_explained,
     format_interval,
     format_length,
     format_with_error,
     html_card,
 )
-from hyperspy_stereo.records.warning_classes import doubts_of, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -80,13 +75,13 @@ U_NET_FACES = "as the U-Net sees the surfaces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 # What voids the depths, and with them all estimates of their accuracy.
 DOUBTS_OF_DEPTHS = {
-    Doubt.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
-    Doubt.DEPTHS_MIRRORED: "the depths may be mirrored",
-    Doubt.ROTATION_UNCERTAIN: "the rotation of the detector is uncertain",
-    Doubt.ROTATION_CONTRADICTED: "the rotation of the detector does not fit the data",
-    Doubt.TILT_CHECK_FAILED: "the check by tilting has failed",
-    Doubt.VIEWS_UNFIT: "the views do not fit the geometry that is assumed",
-    Doubt.NEARLY_FLAT: "the depths may be hardly better than a constant depth",
+    DoubtCode.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
+    DoubtCode.DEPTHS_MIRRORED: "the depths may be mirrored",
+    DoubtCode.ROTATION_UNCERTAIN: "the rotation of the detector is uncertain",
+    DoubtCode.ROTATION_CONTRADICTED: "the rotation of the detector does not fit the data",
+    DoubtCode.TILT_CHECK_FAILED: "the check by tilting has failed",
+    DoubtCode.VIEWS_UNFIT: "the views do not fit the geometry that is assumed",
+    DoubtCode.NEARLY_FLAT: "the depths may be hardly better than a constant depth",
 }
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
@@ -189,7 +184,7 @@ def _name_origin_of_depth(network: LineSet) -> str:
 
 def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]]:
     """Return the doubts that void the depths, to stand right below the estimates."""
-    flags = doubts_of(network)
+    flags = doubt_codes_of(network)
     doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
     consequence = "; the estimates do not allow for that" if has_estimate else ""
     if has_void_depths(network):

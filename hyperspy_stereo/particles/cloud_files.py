@@ -26,7 +26,7 @@ from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.points import as_shape, check_thickness
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
-from hyperspy_stereo.records.provenance import record_from_text
+from hyperspy_stereo.runtime.provenance import record_from_text
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.cloud import ParticleCloud

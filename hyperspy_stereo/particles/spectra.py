@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import Any, NamedTuple
 
 import numpy as np
 from scipy.special import gamma
 
 from hyperspy_stereo.particles.profile import OUTLINE
-from hyperspy_stereo.records.warning_classes import AlignmentWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES, length_name
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 
 # Times of one position in the metadata, which add up as the spectra do.
 TIMES = (
@@ -56,13 +56,12 @@ def particle_spectra(
     areas = [_find_inside(x, y, *each) for each in zip(points[:, :2], shapes, strict=True)]
     n_summed = np.array([len(rows) for rows, _ in areas], int)
     if (outside := np.flatnonzero(n_summed == 0)).size:
-        warnings.warn(
+        report_doubt(
             f"{len(outside)} of {len(points)} particles (the first is number {outside[0]}) lie "
             f"outside the spectrum image, which covers x = {x.min():g} to {x.max():g} and y = "
             f"{y.min():g} to {y.max():g} {units}: their spectra are zero. Give its navigation axes "
             "the offsets of the images' axes.",
             AlignmentWarning,
-            stacklevel=3,
         )
     data = spectrum_image.data
     sums = _lazy_sums(data, areas) if hasattr(data, "dask") else _sums(data, areas)

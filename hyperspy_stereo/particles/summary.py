@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.summaries import format_length, format_with_error, html_table
+from hyperspy_stereo.runtime.summaries import format_length, format_with_error, html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.cloud import ParticleCloud

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import warnings
 from pathlib import Path
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 UNKNOWN_ELEMENT = "X"
 SYMBOL = re.compile(r"[A-Z][a-z]{0,2}")
@@ -22,11 +22,10 @@ def xyz_text(points: np.ndarray, units: str, element: object, title: str, name: 
         points, unit = points * (METRES[units] / METRES["Angstrom"]), "Angstrom"
     else:
         unit = f"{' '.join(units.split())}, {UNCALIBRATED}"
-        warnings.warn(
+        report_doubt(
             f"{name} contains positions in {units}, which viewers take for Angstrom: give the "
             "views a pixel size for the right scale.",
             CalibrationWarning,
-            stacklevel=4,
         )
     symbol = element if SYMBOL.fullmatch(str(element)) else UNKNOWN_ELEMENT
     rows = [f"{symbol} {x:.4f} {y:.4f} {z:.4f}" for x, y, z in points]

@@ -13,7 +13,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal
-from hyperspy_stereo.records.summaries import format_with_error
+from hyperspy_stereo.runtime.summaries import format_with_error
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

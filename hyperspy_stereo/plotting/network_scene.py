@@ -62,7 +62,7 @@ from hyperspy_stereo.plotting.style import (
     plain_style,
     png_of,
 )
-from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.runtime.provenance import stereo_entry
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:

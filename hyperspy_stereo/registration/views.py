@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -12,7 +11,6 @@ import numpy as np
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
 from hyperspy_stereo.geometry.views import rotate_incidence, stereo_angle
 from hyperspy_stereo.image.burnt_in import without_text
-from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.registration.by_lines import NoAgreementError
 from hyperspy_stereo.registration.by_particles import register_by_particles
 from hyperspy_stereo.registration.by_texture import angle_between_axes
@@ -25,6 +23,8 @@ from hyperspy_stereo.registration.pair import (
     on_working_grid,
 )
 from hyperspy_stereo.registration.tilt_series import align_series, on_one_grid
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 
 MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification
 MAX_ROTATION_DEG = 3.0
@@ -105,12 +105,11 @@ def register_views(
         ]
     if not report["tilt_axis_known"]:
         taken = f"{report['tilt_axis']:.0f} degrees" if report["tilt_axis"] else "vertical"
-        warnings.warn(
+        report_doubt(
             f"the images do not show the direction of the tilt axis; it is taken as {taken}, "
             "and depths are wrong where it is not. Give it if you know it: "
             "align(tilt_axis=...).",
             AlignmentWarning,
-            stacklevel=3,
         )
     max_rotation = MAX_ROTATION_DEG
     if len(images) == 2:
@@ -126,7 +125,7 @@ def register_views(
                 "look rotated. Go on without align() where the images are registered already."
             )
     for doubt in doubts:
-        warnings.warn(doubt, AlignmentWarning, stacklevel=3)
+        report_doubt(doubt, AlignmentWarning)
     opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
     rotated = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
     return RegisteredViews(stack, rotated.round(9), to_input, report)
@@ -152,7 +151,7 @@ def _align_pair(
     if not is_wide:  # the peaks of the two faces merge
         pose = pose._replace(shown_axis=None)
     for doubt in _list_doubts(pose, tilt_axis is not None):
-        warnings.warn(doubt, AlignmentWarning, stacklevel=4)
+        report_doubt(doubt, AlignmentWarning)
     return align_by_pose(images, pose, tilt_axis is not None)
 
 

@@ -7,13 +7,13 @@ fit goes on from its result so far.
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 MIN_RELATIVE_EIGENVALUE = 1e-12  # to which those of a singular matrix are raised
 # SciPy has no classes of its own for these failures: SuperLU, the checks of `scipy.linalg`,
@@ -43,12 +43,11 @@ def skip_if_solver_fails(step: str) -> Iterator[None]:
     except Exception as error:
         if not is_solver_failure(error):
             raise
-        warnings.warn(
+        report_doubt(
             f"A solver failed ({error}), so the step '{step.replace('_', ' ')}' was left out once "
             "or more. The fit went on from its result so far, and may be less accurate: compare "
             "the lines with the images.",
             RecordedWarning,
-            stacklevel=3,
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -12,16 +11,12 @@ from scipy import ndimage
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.medians import median_of_squares
 from hyperspy_stereo.image.sampling import shifted_linearly
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-)
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.cleaning.blocks import block_edges
 from hyperspy_stereo.scan.cleaning.survey import block_sums
-from hyperspy_stereo.scan.dead_pixels import (
-    find_dead_pixels,
-    without_hot_pixels,
-)
+from hyperspy_stereo.scan.dead_pixels import find_dead_pixels, without_hot_pixels
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
 
@@ -77,11 +72,11 @@ def moving_disc(
                 "or none."
             )
         if shift >= least >= wider:
-            warnings.warn(
+            report_doubt(
                 f"The disc lies {shift:.1f} px away from that of the vacuum pattern: its position "
                 "is taken from the scan, its size and edge from the vacuum.",
                 CalibrationWarning,
-                stacklevel=4,
+                DoubtCode.VACUUM_DIFFERS,
             )
             disc = replace(disc, centre=own.centre)
 
@@ -256,12 +251,11 @@ def fit_moving_disc(
     one, other = np.nonzero(distance < 1.1 * distance.min())
     uneven = np.sqrt(max(np.mean(np.sum(rest[one] * rest[other], axis=1)), 0.0))
     if uneven > 0.03 * disc.radius:  # more than that darkens views
-        warnings.warn(
+        report_doubt(
             f"The disc moves during the scan by {uneven:.1f} px (rms) about the plane that "
             "the detectors follow: views get dark where the rim reaches a detector. Calibrate a "
             "part of the scan, s.inav[...], or place detectors far from the rim (positions=...).",
             CalibrationWarning,
-            stacklevel=6,
         )
     return disc, np.column_stack([slopes / (columns, rows), np.zeros(2)])
 

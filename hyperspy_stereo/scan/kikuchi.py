@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import warnings
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage, optimize
 
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.descan import mean_pattern
@@ -141,13 +139,12 @@ def _band_of_pattern(
     band, figures = rivals[chosen], fits[chosen]
     if len(rivals) > 1:
         listed = ", ".join(f"{rival.azimuth:.0f}" for rival in rivals)
-        warnings.warn(
+        report_doubt(
             f"Kikuchi bands of similar strength cross the disc at {listed} degrees, as near a zone "
             f"axis; the one at {band.azimuth:.0f} degrees shows most contrast and is taken. Give "
             "another by calibrate_kikuchi(azimuth=...), or tilt the specimen some degrees further "
             "along the band that you want.",
             CalibrationWarning,
-            stacklevel=5,
         )
     for length in ("w0", "width", "w0_sigma"):
         figures[length] *= disc.radius

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
@@ -10,8 +9,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
@@ -160,7 +159,7 @@ def scan_rotation(
         depth = parallax.depth / convergence_angle
         fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
         depth_sigma = parallax.depth_sigma / convergence_angle
-        return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5)
+        return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn)
     except ValueError as nothing:
         raise unsure or nothing from None
 
@@ -187,7 +186,7 @@ def rotation_without_band(
     motion = disc_parallax(bin_patterns(stack, labels, descan), centres, scan_flip)
     depth, depth_sigma = np.array([motion.parallax, motion.error]) / convergence_angle
     fit = RotationFit(motion.rotation, motion.sigma, depth, motion.error, len(centres), 0)
-    fit = _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5)
+    fit = _settled(fit, depth_sigma, pixel_size, defocus_sign, warn)
     return fit, motion.flip if motion.shows_flip else None
 
 
@@ -365,7 +364,7 @@ def fit_rotation(
         across = np.array([-np.sin(phi), np.cos(phi)]) * mirror
     reach = float(np.linalg.norm(theta - theta.mean(axis=0), axis=1).max())
     fit, depth_sigma = _best_rotation(shifts, rate, across, reach)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=6)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn)
 
 
 def _best_rotation(
@@ -428,7 +427,6 @@ def _settled(
     pixel_size: float,
     defocus_sign: int | None,
     warn: bool,
-    stacklevel: int,
 ) -> RotationFit:
     """Choose one of two opposite angles, scale the defocus, and refuse what is not known."""
     angle, sigma, depth = fit.angle, fit.sigma, fit.defocus
@@ -439,13 +437,11 @@ def _settled(
             "record with more defocus."
         )
     if warn and sigma > UNCERTAIN:
-        warnings.warn(
-            Doubt.ROTATION_UNCERTAIN.flag(
-                f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
-                "specimen, or record with more defocus, more lines or more counts."
-            ),
+        report_doubt(
+            f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
+            "specimen, or record with more defocus, more lines or more counts.",
             CalibrationWarning,
-            stacklevel=stacklevel,
+            DoubtCode.ROTATION_UNCERTAIN,
         )
     degrees = (angle + 90) % 180 - 90
     if round((angle - degrees) / 180) % 2:
@@ -456,12 +452,11 @@ def _settled(
         degrees = 180.0 if degrees == -180 else degrees
     # rates are px per mrad: a depth of one pixel moves a line by 0.001 px per mrad
     if warn and defocus_sign is not None and abs(depth) < 2 * depth_sigma:
-        warnings.warn(
+        report_doubt(
             "The lines lie about evenly on both sides of the focus plane "
             f"({depth * 1e3 * pixel_size:.3g} +- {depth_sigma * 1e3 * pixel_size:.2g}): the sign "
             "of the defocus can hardly tell the rotation from its opposite. Check the sign of "
             "depth, or give the rotation.",
             CalibrationWarning,
-            stacklevel=stacklevel,
         )
     return replace(fit, angle=float(degrees), defocus=float(depth * 1e3 * pixel_size))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -10,8 +9,9 @@ import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -44,11 +44,10 @@ class GivenThickness(NamedTuple):
         """Let the density of a network use it, and warn if the fit has ended far from it."""
         fitted = SeriesMetadata(network).thickness_nm or self.value
         if abs(fitted / self.value - 1) > MAX_DISAGREEMENT:
-            warnings.warn(
+            report_doubt(
                 f"foil_thickness is {self.value:g} nm, which the density uses, but the fit has "
                 f"ended at {fitted:.0f} nm. Check the value and the pixel size.",
                 CalibrationWarning,
-                stacklevel=3,
             )
         if network.series is not None:
             SeriesMetadata(network).note(given_thickness_nm=list(self))

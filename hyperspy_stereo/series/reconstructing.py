@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -17,7 +16,9 @@ from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, set_warnings
+from hyperspy_stereo.runtime.doubt_records import set_doubts
+from hyperspy_stereo.runtime.doubts import report_doubts
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
 from hyperspy_stereo.series.reading.images import is_image
@@ -267,10 +268,8 @@ def reconstruct_series(
             if options.foil_thickness is not None:
                 options.foil_thickness.set_in(network)
     finally:
-        for text, category in remarks.messages:
-            if category is not None:
-                warnings.warn(text, category, stacklevel=2)
-    set_warnings(network, [text for text, _ in remarks.messages])
+        report_doubts(remarks.doubts)
+    set_doubts(network, remarks.doubts)
     widen_void_depths(network)
     return network
 

@@ -1,55 +1,49 @@
-"""The warnings of the scans of a series: each names its scans, and is given once."""
+"""The doubts about the scans of a series: each names its scans, and is given once."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from hyperspy_stereo.records.doubts import Doubt, doubt_of, reword
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, defer_warnings
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, collect_doubts, report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 
 class Remarks:
-    """Holds back this package's warnings, with the names of the scans that they were given for."""
+    """Holds back doubts, with the names of the scans that they are about."""
 
     def __init__(self) -> None:
-        self._names: dict[str, list[str]] = {}
-        self._categories: dict[str, type[Warning]] = {}
+        self._entries: list[tuple[Doubt, str]] = []
 
     @contextmanager
     def of(self, name: str = "") -> Iterator[None]:
-        """Collect the warnings of a block; those without a `name` are of the series as a whole."""
-        with defer_warnings() as log:
+        """Collect the doubts of a block; those without a `name` are of the series as a whole."""
+        with collect_doubts() as doubts:
             try:
                 yield
             finally:
-                for text, category in log.categories.items():
-                    self.add(text, category, name)
+                self.take(doubts, name)
 
-    def add(self, text: str, category: type[Warning] | None, name: str = "") -> None:
-        """Add a warning; one without a `category` was given earlier, and is only recorded."""
-        text = reword(text, " ".join(text.split()))
-        names = self._names.setdefault(text, [])
-        if name and name not in names:
-            names.append(name)
-        if category is not None:
-            self._categories[text] = category
+    def take(self, doubts: Iterable[Doubt], name: str = "") -> None:
+        """Add doubts about one scan."""
+        self._entries += [(doubt, name) for doubt in doubts]
 
-    def withdraw(self, doubt: Doubt) -> None:
-        """Drop the warnings of a doubt that the series has settled."""
-        for text in [text for text in self._names if doubt_of(text) == doubt]:
-            del self._names[text]
+    def add(self, text: str, category: type[Warning]) -> None:
+        """Add a doubt about the whole series."""
+        with self.of():
+            report_doubt(text, category)
+
+    def withdraw(self, code: DoubtCode) -> None:
+        """Drop the doubts that the series has settled."""
+        self._entries = [(doubt, name) for doubt, name in self._entries if doubt.code != code]
 
     def clear(self) -> None:
-        """Drop all warnings, as those of an attempt that has failed."""
-        self._names.clear()
-        self._categories.clear()
+        """Drop all doubts, as those of an attempt that has failed."""
+        self._entries.clear()
 
     def extend(self, other: Remarks) -> None:
-        """Add the warnings that were held back elsewhere."""
-        for text, names in other._names.items():
-            for name in names or [""]:
-                self.add(text, other._categories.get(text), name)
+        """Add the doubts that were held back elsewhere."""
+        self._entries += other._entries
 
     def leave_out(self, refusals: list[tuple[int, str, str]], n_used: int) -> None:
         """Warn of unusable scans, by number, name and reason; refuse a series of only such."""
@@ -61,12 +55,15 @@ class Remarks:
             self.add(f"{name} is left out{frame}. {reason}", ImageQualityWarning)
 
     @property
-    def messages(self) -> list[tuple[str, type[Warning] | None]]:
-        """Text and category of each warning."""
-        return [
-            (
-                reword(text, f"{', '.join(names)}: {text}") if names else text,
-                self._categories.get(text),
-            )
-            for text, names in self._names.items()
-        ]
+    def doubts(self) -> list[Doubt]:
+        """Each doubt once, after the names of all scans that share it."""
+        names: dict[Doubt, list[str]] = {}
+        for doubt, name in self._entries:
+            names.setdefault(doubt, []).append(name)
+        categories = {doubt: doubt.category for doubt, _ in self._entries if doubt.category}
+        merged = []
+        for doubt, of_doubt in names.items():
+            listed = ", ".join(dict.fromkeys(filter(None, of_doubt)))
+            text = f"{listed}: {doubt.text}" if listed else doubt.text
+            merged.append(Doubt(text, categories.get(doubt), doubt.code))
+        return merged

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator
 from itertools import compress
 
@@ -21,12 +20,9 @@ from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
 from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.noise.film_frames import FrameSurvey, measure_frames
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-    RecordedWarning,
-    WarningLog,
-    warn_user,
-)
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning, RecordedWarning
 from hyperspy_stereo.scan.regions import Regions
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
@@ -61,6 +57,7 @@ class AtomicImage(SafeSaving, Signal2D):
     _signal_type = "AtomicImage"
     _alias_signal_types = ["atomic_image"]  # noqa: RUF012 (HyperSpy's own form)
 
+    @records_doubts("detect_columns", replaces=True)
     def detect_columns(
         self,
         mode: str = "auto",
@@ -113,7 +110,6 @@ class AtomicImage(SafeSaving, Signal2D):
         >>> len(image.detect_columns().columns) == len(truth)
         True
         """
-        log = WarningLog()
         if mode not in MODES:
             raise ValueError(f"mode is one of {', '.join(MODES)}; got {mode!r}.")
         pixel = self._checked_pixel()
@@ -168,7 +164,7 @@ class AtomicImage(SafeSaving, Signal2D):
         result.metadata.set_item("Stereo.Columns.frames_added", int(add))
         result.metadata.set_item("Stereo.version", __version__)
         _warn(shown, [in_shown, *found], mode, pixel, is_film=film_mean is not None)
-        return log.recorded_in(result, "detect_columns")
+        return result
 
     def regions(
         self, number: int, window: Length | None = None, ignore_rotation: bool = False
@@ -243,11 +239,10 @@ class AtomicImage(SafeSaving, Signal2D):
         mode, is_sure = kind_of_image(image, pixel)
         if not is_sure:
             other = "HRTEM" if mode == "HAADF" else "HAADF"
-            warnings.warn(
+            report_doubt(
                 f"The image is taken for {mode}, but its contrast is ambiguous. Say "
                 f"which it is: detect_columns({mode!r}) or detect_columns({other!r}).",
                 ImageQualityWarning,
-                stacklevel=3,
             )
         return mode
 
@@ -272,7 +267,7 @@ class AtomicImage(SafeSaving, Signal2D):
         if is_still:
             return mean
         how = f"in sums of {add}, each by itself" if add > 1 else "one by one, and counts flicker"
-        warn_user(
+        report_doubt(
             "The lattice drifts, rotates or changes its contrast during this time series, so its "
             f"frames are read {how}. To follow each count from frame to frame, call "
             "align2D() first, or take a still part with inav[...].",
@@ -288,11 +283,10 @@ class AtomicImage(SafeSaving, Signal2D):
         if add == 1:
             return self, is_whole
         if size % add:
-            warnings.warn(
+            report_doubt(
                 f"{add} frames are added at a time, and the last {size % add} of {size} are left "
                 "out: to use all, give an add= that divides their number.",
                 RecordedWarning,
-                stacklevel=3,
             )
         n_used = size // add * add
         in_groups = is_whole[:n_used].reshape(-1, add)
@@ -324,14 +318,14 @@ def _read_frames(series: Signal2D, show: bool) -> Iterator[np.ndarray]:
 
 def _warn_of_frames(survey: FrameSurvey) -> None:
     if len(broken := np.flatnonzero(~survey.is_whole)):
-        warn_user(
+        report_doubt(
             f"These frames are blank or unfinished, and are not used: frame "
             f"{', '.join(map(str, broken))}. In an HRTEM film, their counts follow from those of "
             "the other frames.",
             ImageQualityWarning,
         )
     if survey.lag > 1:
-        warn_user(
+        report_doubt(
             f"The frames are not independent: {survey.redundancy:.1f} of them share the noise of "
             "one, as repeated or averaged frames do. The changes in an HRTEM film allow for that, "
             "but their times are less sharp. If you can, give the frames as they were recorded.",
@@ -355,41 +349,36 @@ def _warn(
 ) -> None:
     """Warn of what makes columns or their counts wrong."""
     if not any(len(each) for each in found):
-        warnings.warn(
+        report_doubt(
             f"no column was found in this {mode} image. If it is of the other kind, say so: "
             f"detect_columns({'HRTEM' if mode == 'HAADF' else 'HAADF'!r}).",
             ImageQualityWarning,
-            stacklevel=3,
         )
     if (number := particles_among(found[0].places)) > 1:
-        warnings.warn(
+        report_doubt(
             f"the columns form {number} separate particles, whose atoms would be counted as those "
             "of one: crop the image to each of them with isig[...].",
             ImageQualityWarning,
-            stacklevel=3,
         )
     if (uneven := found[0].uneven_support) > MAX_UNEVEN_SUPPORT:
-        warnings.warn(
+        report_doubt(
             f"The support varies under the particle by {uneven:.0%} of a typical column. It was "
             "interpolated from the surroundings, so counts are less certain than stated.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     if mode == "HRTEM":
         ratio = signal_to_noise(image) * 0.25 / pixel
         if ratio < FAINTEST:
-            warnings.warn(
+            report_doubt(
                 f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "
                 f"({16 * ratio**2:.0f} electrons per square Angstrom), and below 1 many columns "
                 "are missed or false: add more frames.",
                 ImageQualityWarning,
-                stacklevel=3,
             )
         elif ratio > 1.5 * CLEAREST and not is_film:  # whose mean is clear by its many frames
-            warnings.warn(
+            report_doubt(
                 f"the signal-to-noise ratio is {ratio:.3g} in a pixel of 0.25 Angstrom, a higher "
                 f"dose than the U-Net was trained on (up to {CLEAREST:g}): check the result with "
                 "plot(). If the image was filtered, give it as it was recorded.",
                 ImageQualityWarning,
-                stacklevel=3,
             )

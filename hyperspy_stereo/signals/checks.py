@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from numbers import Real
@@ -11,11 +10,9 @@ import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness, as_length
 from hyperspy_stereo.geometry.views import check_stereo_angle
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.progress import dask_bar, following_dask, running_clock
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 
 
 def real_number(value: object, name: str, unit: str) -> float:
@@ -49,7 +46,7 @@ def method_options(
         )
 
 
-def stereo_angles(values: Iterable[object], stacklevel: int) -> list[float]:
+def stereo_angles(values: Iterable[object]) -> list[float]:
     """Return stereo angles in degrees, and warn if they seem to be in another unit."""
     angles = [real_number(value, "stereo_angle", "degrees") for value in values]
     largest = max(angles, default=1.0)
@@ -60,18 +57,16 @@ def stereo_angles(values: Iterable[object], stacklevel: int) -> list[float]:
         )
     angles = [check_stereo_angle(angle) for angle in angles]
     if largest > 30:
-        warnings.warn(
+        report_doubt(
             f"stereo_angle is in degrees, and no two images of a foil are {largest:g} degrees "
             f"apart: {as_mrad}",
             CalibrationWarning,
-            stacklevel=stacklevel,
         )
     if largest < 0.3:  # lines in a foil would hardly move by a pixel
-        warnings.warn(
+        report_doubt(
             f"stereo_angle is in degrees, and {largest:.3g} degrees contain hardly any "
             f"parallax: if it was meant in radians, give {np.rad2deg(largest):.3g}.",
             CalibrationWarning,
-            stacklevel=stacklevel,
         )
     return angles
 
@@ -124,11 +119,10 @@ def finite_image(image: np.ndarray, name: str) -> np.ndarray:
 def warn_if_constant(image: np.ndarray) -> None:
     """Warn of an image of one value; it is not refused, as a series may have a blanked frame."""
     if image.min() == image.max():
-        warnings.warn(
+        report_doubt(
             f"An image has the value {image.flat[0]:g} in every pixel, and shows nothing: check "
             "that the right file and frame were loaded.",
             ImageQualityWarning,
-            stacklevel=2,
         )
 
 

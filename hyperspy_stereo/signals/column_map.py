@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -24,12 +23,11 @@ from hyperspy_stereo.columns.multislice import Optics
 from hyperspy_stereo.columns.phase_contrast import wave_counts
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.columns.scattering import ScanSettings
-from hyperspy_stereo.records.provenance import record_of
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import record_of
 from hyperspy_stereo.runtime.units import METRES, length_name
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle, read_detector_angles
@@ -279,6 +277,7 @@ class ColumnMap(SafeSaving, Signal2D):
 
     # Atoms -------------------------------------------------------------------------------------
 
+    @records_doubts("count_atoms", replaces=True)
     def count_atoms(
         self,
         crystal: str | Crystal,
@@ -362,7 +361,6 @@ class ColumnMap(SafeSaving, Signal2D):
         """
         from hyperspy_stereo.crystal import crystal as crystal_of
 
-        log = WarningLog()
         table = self._detected_table()
         material = crystal_of(crystal)
         projection = projected(material, tuple(zone_axis))
@@ -403,7 +401,7 @@ class ColumnMap(SafeSaving, Signal2D):
         metric = material.direct @ material.direct.T
         node.is_cubic = bool(np.allclose(metric / metric[0, 0], np.eye(3), atol=1e-3))
         node.zone_axis = [int(n) for n in zone_axis]
-        return log.recorded_in(result, "count_atoms")
+        return result
 
     def _with_counts(self, table: pd.DataFrame, counted: dict[str, np.ndarray]) -> ColumnMap:
         """A copy whose table is that of the detection with these counts, and no earlier ones."""
@@ -539,19 +537,17 @@ class ColumnMap(SafeSaving, Signal2D):
         peaks = find_interstitials(image, self._pixel(), spacing, positions, false_alarms)
         if len(peaks.jumps):
             heights = ", ".join(f"{y:.3g}" for y in (peaks.jumps + corner[1]) / unit)
-            warnings.warn(
+            report_doubt(
                 f"The rows of the scan jump sideways at y = {heights}, which distorts the columns "
                 "there; no interstitials are sought near these rows. Record the image again, or "
                 "sum a series of fast frames.",
                 ImageQualityWarning,
-                stacklevel=2,
             )
         if peaks_share_a_row(peaks, spacing):
-            warnings.warn(
+            report_doubt(
                 "Most of these peaks lie in one row of the image, as they do where the rows of the "
                 "scan jump. Record the image again with the scan rotated: atoms stay in place.",
                 ImageQualityWarning,
-                stacklevel=2,
             )
         listed = pd.DataFrame((peaks.positions + corner) / unit, columns=["x", "y"])
         return listed.assign(cross_section=peaks.cross_section, significance=peaks.significance)
@@ -638,6 +634,7 @@ class ColumnMap(SafeSaving, Signal2D):
         xx, yy, xy = strain(lattice, places).T
         return table[["column", "x", "y"]].assign(e_xx=xx, e_yy=yy, e_xy=xy)
 
+    @records_doubts("lift")
     def lift(self, frame: int = 0) -> ParticleCloud:
         """The counted atoms as particles in 3D, in the unit of the axes; ``.plot()`` shows them.
 
@@ -646,7 +643,6 @@ class ColumnMap(SafeSaving, Signal2D):
         """
         from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
-        log = WarningLog()
         table = self._counted_table(frame)
         spacing = float(self.metadata.get_item(f"{TABLE}.spacing")) / angstrom(self)
         column, depth = counts.stack_atoms(table["atoms"].to_numpy(), spacing)
@@ -666,7 +662,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 "to_field": [[1, 0, x.offset / x.scale], [0, 1, y.offset / y.scale]],
             },
         )
-        cloud.provenance = record_of(self.metadata, {"frame": frame}, log.messages)
+        cloud.provenance = record_of(self.metadata, {"frame": frame})
         return cloud
 
     # Pictures ----------------------------------------------------------------------------------

@@ -15,10 +15,9 @@ from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 from hyperspy_stereo.lines.detection.given_masks import read_line_mask
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
-from hyperspy_stereo.records.provenance import as_code, record_of, variable_name
-from hyperspy_stereo.records.warning_classes import (
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
+from hyperspy_stereo.runtime.doubts import watch_doubts
+from hyperspy_stereo.runtime.provenance import as_code, record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -49,11 +48,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.results.projected import ProjectedLines
     from hyperspy_stereo.signals.steps.lines.measuring import Measurement
-    from hyperspy_stereo.topology.results import (
-        ConditionRanking,
-        NetworkTopology,
-        TopologyScore,
-    )
+    from hyperspy_stereo.topology.results import ConditionRanking, NetworkTopology, TopologyScore
     from hyperspy_stereo.topology.score import ScoreSettings
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
@@ -280,9 +275,9 @@ class DislocationMap(ViewStack):
         limits = min_confidence, min_length, foil_thickness
         confidence, min_length = _checks.line_limits(*limits, self._image_axes()[1])
         disparity_range = checked_settings(disparity_range, refine, matcher)
-        log = WarningLog()
-        ancestry.warn_of_new_calibration(self)
-        with _checks.clock("Tracing the lines", show_progressbar):
+        clock = _checks.clock("Tracing the lines", show_progressbar)
+        with watch_doubts(name_subject(self)) as doubts, clock:
+            ancestry.warn_of_new_calibration(self)
             maps = compute_map(self, show_progressbar) if is_deferred(self) else self
             cores = None
             if maps.metadata.has_item(VOLUME):
@@ -300,7 +295,7 @@ class DislocationMap(ViewStack):
                 network, settings = trace_volume(maps, cores, confidence, min_length)
         describe_scan(maps, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
-        network.provenance = record_of(maps.metadata, settings, log.messages)
+        network.provenance = record_of(maps.metadata, settings, doubts)
         widen_void_depths(network)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
@@ -418,9 +413,10 @@ class DislocationMap(ViewStack):
         maps = compute_map(self, None) if is_deferred(self) else self
         if not maps._lazy:
             return maps
-        log, maps = WarningLog(), in_memory(maps)
-        warn_of_views(maps)
-        return log.added_to(maps, "detect_dislocations")
+        with watch_doubts(name_subject(self)) as doubts:
+            maps = in_memory(maps)
+            warn_of_views(maps)
+        return add_doubts(maps, "detect_dislocations", doubts)
 
     def edit(
         self, path: str | Path | None = None, **settings: Any

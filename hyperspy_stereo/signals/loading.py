@@ -20,16 +20,11 @@ from hyperspy_stereo.files.companions import data_files, matching_files
 from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.own_readers import read_recording
 from hyperspy_stereo.files.paths import whole_file
-from hyperspy_stereo.files.pictures import (
-    as_grey_signal,
-    picture,
-    stack_of_files,
-    without_previews,
-)
+from hyperspy_stereo.files.pictures import as_grey_signal, picture, stack_of_files, without_previews
 from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
-from hyperspy_stereo.records.provenance import name_sources, source_files
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.provenance import name_sources, source_files
 from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.scan.segments.titles import find_segments, name_detector
 from hyperspy_stereo.scan.source_files import require_whole_files
@@ -60,6 +55,7 @@ class SeveralDataSetsError(ValueError):
         self.signals = list(signals)
 
 
+@records_doubts("load")
 def load(
     filename: str | Path | Sequence[str | Path],
     navigation_shape: Sequence[int] | None = None,
@@ -121,7 +117,6 @@ def load(
     >>> s = load("scan.mib", navigation_shape=(256, 256))  # doctest: +SKIP
     >>> s = load("pattern_*.tif", navigation_shape=(64, 48))  # doctest: +SKIP
     """
-    log = WarningLog()
     paths = _paths(filename)
     if len(paths) > 1 and navigation_shape is None and _are_separate(paths, reader_arguments):
         return [load(path, None, lazy, **reader_arguments) for path in paths]
@@ -131,14 +126,14 @@ def load(
         loaded = _stack_quadrants(several.signals) if len(paths) == 1 else None
         if loaded is None:
             raise
-    return _with_record(loaded, paths, log)
+    return _with_sources(loaded, paths)
 
 
+@records_doubts("load")
 def load_as_stored(path: Path, navigation_shape: Sequence[int] | None) -> Any:
     """Do as `load`, but choose none of the images of a segmented detector."""
-    log = WarningLog()
     paths = _paths(path)
-    return _with_record(_load(paths, navigation_shape, True, {}), paths, log)
+    return _with_sources(_load(paths, navigation_shape, True, {}), paths)
 
 
 def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:
@@ -159,11 +154,11 @@ def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:
     return not all(np.allclose(read_pixel(path), pixel, 1e-3, 0) for path in paths[1:])
 
 
-def _with_record(loaded: Any, paths: list[Path], log: WarningLog) -> Any:
-    """Give what was loaded the names of its files, and the warnings of its loading."""
+def _with_sources(loaded: Any, paths: list[Path]) -> Any:
+    """Give what was loaded the names of its files."""
     if hasattr(loaded, "axes_manager") and (len(paths) > 1 or not source_files(loaded.metadata)):
         name_sources(loaded, paths)
-    return log.added_to(loaded, "load")
+    return loaded
 
 
 def _load(

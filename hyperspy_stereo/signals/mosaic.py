@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 
 import dask.array as da
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
-from hyperspy_stereo.records.warning_classes import AlignmentWarning
 from hyperspy_stereo.registration.mosaic import place_images
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.scan.regions import block_sums
 
 
@@ -62,11 +62,10 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
     mosaic = place_images(_scan_images(signals) if scans else [np.asarray(s.data) for s in signals])
     if mosaic.doubtful:
         pairs = ", ".join(f"{one} and {other}" for one, other in mosaic.doubtful)
-        warnings.warn(
+        report_doubt(
             f"The overlap of images {pairs} is ambiguous: another shift fits nearly as well, as "
             "with few equal particles or a lattice. Check the mosaic, or record wider overlaps.",
             AlignmentWarning,
-            stacklevel=2,
         )
     corners = np.round(mosaic.places).astype(int)[:, ::-1]
     sizes = np.array([signal.data.shape[:2] for signal in signals])

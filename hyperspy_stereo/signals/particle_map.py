@@ -10,16 +10,13 @@ from hyperspy.signals import LazySignal2D
 from hyperspy_stereo.lines.record.void_depths import SIGMA_PER_THICKNESS, has_void_depths
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
-from hyperspy_stereo.records.provenance import record_of
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import name_subject, records_doubts
+from hyperspy_stereo.runtime.doubts import watch_doubts
+from hyperspy_stereo.runtime.provenance import record_of
 from hyperspy_stereo.signals.results.cloud import ParticleCloud
 from hyperspy_stereo.signals.steps.particles.clouds import particle_cloud, planar_cloud
 from hyperspy_stereo.signals.steps.particles.detection import detected_particles
-from hyperspy_stereo.signals.steps.particles.tables import (
-    COLUMNS,
-    as_table,
-    read_detections,
-)
+from hyperspy_stereo.signals.steps.particles.tables import COLUMNS, as_table, read_detections
 from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
@@ -161,14 +158,15 @@ class ParticleMap(ViewStack):
         """
 
         self._check_images(2)
-        log = WarningLog()
-        cloud = particle_cloud(self, depth_range)
-        cloud.provenance = record_of(self.metadata, {"depth_range": depth_range}, log.messages)
+        with watch_doubts(name_subject(self)) as doubts:
+            cloud = particle_cloud(self, depth_range)
+        cloud.provenance = record_of(self.metadata, {"depth_range": depth_range}, doubts)
         if len(cloud) and has_void_depths(cloud):
             guess = SIGMA_PER_THICKNESS * np.ptp(cloud.points[:, 2])
             cloud.sigma[:, 2] = np.fmax(cloud.sigma[:, 2], guess)
         return cloud
 
+    @records_doubts("measure")
     def measure(self, view: int = 0) -> ParticleCloud:
         """Return the particles of one image in its plane, in the unit of its axes.
 
@@ -193,9 +191,8 @@ class ParticleMap(ViewStack):
         [200.0]
         """
         self._check_images(1)
-        log = WarningLog()
         cloud = planar_cloud(self, range(self.n_views)[self._check_view(view)])
-        cloud.provenance = record_of(self.metadata, {"view": view}, log.messages)
+        cloud.provenance = record_of(self.metadata, {"view": view})
         return cloud
 
     def plot_particles(self, view: int | None = None, **kwargs: Any) -> Axes:

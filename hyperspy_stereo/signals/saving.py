@@ -12,7 +12,7 @@ from rsciio.utils.path import overwrite as asks_to_overwrite
 from hyperspy_stereo.files import hdf5, hdf5_scan, kinds, nexus
 from hyperspy_stereo.files.companions import data_files
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.signals.renewal.own_file import OwnFile
 
 # The layers of a dask graph that hand out a stored array with its values unchanged.

@@ -15,17 +15,19 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.provenance import record_of, sources_of
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-    warnings_of,
-    withdraw_warnings,
+from hyperspy_stereo.runtime.doubt_records import (
+    add_doubts,
+    doubts_of,
+    name_subject,
+    records_doubts,
+    withdraw_doubts,
 )
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, watch_doubts
 from hyperspy_stereo.runtime.kernel_cache import fill_in_background, guard_libraries
 from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.provenance import record_of, sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
@@ -147,11 +149,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         microscope.write_parameters(self, beam_energy, convergence_angle, step, defocus_sign)
         if defocus_sign is not None and self.metadata.has_item("Stereo.scan_rotation"):
-            log = WarningLog()
-            self._calibrate_missing_angles(defocus_sign)
-            log.added_to(self, "calibrate_rotation")
+            with watch_doubts(name_subject(self)) as doubts:
+                self._calibrate_missing_angles(defocus_sign)
+            add_doubts(self, "calibrate_rotation", doubts)
         return self
 
+    @records_doubts("calibrate_like", replaces=True)
     def calibrate_like(
         self, earlier: Diffraction4DStereo, show_progressbar: bool | None = None
     ) -> Diffraction4DStereo:
@@ -187,10 +190,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> lines = second.calibrate_like(first).reconstruct()  # doctest: +SKIP
         """
         scan_state.check_scan(self)
-        log = WarningLog()
         with checks.clock("Reading the scan", show_progressbar), checks.progress(show_progressbar):
             reusing.reuse_calibration(self, earlier)
-        return log.recorded_in(self, "calibrate_like")
+        return self
 
     def calibrate_disc(
         self,
@@ -256,7 +258,6 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> round(Diffraction4DStereo(pattern).calibrate_disc(60).metadata.Stereo.Disc.radius)
         10
         """
-        log = WarningLog(vacuum)
         scan_state.check_scan(self, dimensions=(0, 1, 2))
         if convergence_angle is None:
             microscope.refuse_unknown_angle(self)
@@ -268,14 +269,16 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         dead = scan_state.dead_pixels(self)
         clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
         step_nm = scan_state.stated_step_nm(self)
-        with checks.clock("Finding the disc", show_progressbar), checks.progress(show_progressbar):
-            scan = clean_scan(self.data, frames, dead, descan, clean, step_nm)
-
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
-        angle = angle or microscope.read_angle_from_axes(self, scan.disc.radius)
-        renewing.adopt_disc(self, scan, angle, fitted_to, log, show_progressbar)
-        self._calibrate_along_band(show_progressbar)
+        clock = checks.clock("Finding the disc", show_progressbar)
+        with watch_doubts(name_subject(self)) as doubts:
+            doubts += doubts_of(vacuum)
+            with clock, checks.progress(show_progressbar):
+                scan = clean_scan(self.data, frames, dead, descan, clean, step_nm)
+            angle = angle or microscope.read_angle_from_axes(self, scan.disc.radius)
+            renewing.adopt_disc(self, scan, angle, fitted_to, doubts, show_progressbar)
+            self._calibrate_along_band(show_progressbar)
         return self
 
     def calibrate_kikuchi(
@@ -316,7 +319,6 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         scan_state.check_scan(self)
         renewing.renew(self, show_progressbar)
-        log = WarningLog()
         if azimuth is not None and g is not None:
             raise ValueError("give the azimuth of the Kikuchi line or g, not both.")
         if g is not None:
@@ -324,19 +326,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             if vector.shape != (2,) or not np.isfinite(vector).all() or not vector.any():
                 raise ValueError(f"g must be two numbers (gx, gy) in detector axes, got {g!r}.")
             azimuth = float(np.rad2deg(np.arctan2(vector[1], vector[0]))) + 90
-        if azimuth is None:
-            with checks.clock("Finding the Kikuchi line", show_progressbar):
-                azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
-        else:
-            azimuth, band = checks.real_number(azimuth, "azimuth", "degrees"), {"w0": 0.0}
-            if (stretch := self.metadata.get_item("Stereo.Disc.stretch")) is not None:
-                direction = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
-                azimuth = float(np.rad2deg(np.arctan2(*np.linalg.solve(stretch, direction)[::-1])))
-            azimuth %= 180
         old_azimuth = self.metadata.get_item("Stereo.kikuchi_azimuth")
-        calibrating.write_kikuchi(self, azimuth, band)
-        self._calibrate_along_band(show_progressbar)
-        log.recorded_in(self, "calibrate_kikuchi")
+        with watch_doubts(name_subject(self)) as doubts:
+            if azimuth is None:
+                with checks.clock("Finding the Kikuchi line", show_progressbar):
+                    azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
+            else:
+                azimuth = checks.real_number(azimuth, "azimuth", "degrees")
+                azimuth, band = calibrating.in_round_disc(self, azimuth), {"w0": 0.0}
+            calibrating.write_kikuchi(self, azimuth, band)
+            self._calibrate_along_band(show_progressbar)
+        add_doubts(self, "calibrate_kikuchi", doubts, replaces=True)
         renewing.follow_band(self, old_azimuth, show_progressbar)
         return self
 
@@ -350,6 +350,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             slit = calibrating.clear_slit(self, line, show_progressbar)
             stereo.kikuchi_slit_offset, stereo.kikuchi_slit_axes = slit.offset, list(slit.semi_axes)
 
+    @records_doubts("calibrate_rotation", replaces=True)
     def calibrate_rotation(
         self,
         rotation: float | None = None,
@@ -412,7 +413,6 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         scan_state.check_scan(self)
         self._require_disc(show_progressbar)
-        log = WarningLog()
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
         source = scan_state.flip_source(self) if scan_flip is None else "given"
@@ -427,11 +427,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             angle, sigma, defocus, shown_flip, method = measured
             if shown_flip is not None and shown_flip != flip:
                 if source == "given":
-                    warnings.warn(
+                    report_doubt(
                         f"scan_flip is given as {flip}, but the views add up only with "
                         f"{shown_flip}, which is taken.",
                         CalibrationWarning,
-                        stacklevel=2,
                     )
                 flip, source = shown_flip, "measured"
         if source == "assumed" and shown_flip == flip:
@@ -440,7 +439,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.write(self, scan_rotation_by=method, scan_flip=flip, scan_flip_source=source)
         scan_state.write_defocus(self, defocus)
         calibrating.warn_of_other_sign(self, defocus_sign if sigma is None else None)
-        return log.recorded_in(self, "calibrate_rotation")
+        return self
 
     def calibrate_crystal(
         self,
@@ -575,6 +574,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         else:
             self.calibrate_disc(show_progressbar=show_progressbar)
 
+    @records_doubts("refocus")
     def refocus(
         self,
         depths: ArrayLike | None = None,
@@ -621,10 +621,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_rotation(-18).refocus(depths=[-20, 0, 20], upsample=2).data.shape
         (3, 40, 40)
         """
-        log = WarningLog()
         scan_state.check_scan(self)
         self._require_disc(show_progressbar)
-        return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
+        return refocused(self, depths, upsample, rows, show_progressbar)
 
     def reconstruct(
         self,
@@ -707,13 +706,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         limits = min_confidence, min_length, foil_thickness
         confidence, min_length = checks.line_limits(*limits, units)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
-        log, known = WarningLog(), self.metadata.get_item
+        known = self.metadata.get_item
         is_new = not self.metadata.has_item(scan_state.DISC)
         if convergence_angle is None:
             microscope.refuse_unknown_angle(self, defocus_sign)
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
         show = checks.wanted(show_progressbar)
-        with one_blas_thread(), stages(RECONSTRUCTION_STAGES, "Reconstructed", show) as job:
+        with (
+            watch_doubts(name_subject(self)) as doubts,
+            one_blas_thread(),
+            stages(RECONSTRUCTION_STAGES, "Reconstructed", show) as job,
+        ):
             if other_angle or is_new:
                 self.calibrate_disc(convergence_angle, show_progressbar=False)
             else:
@@ -731,11 +734,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             cores, detection = light_field.detect_cores(views, options, False, self)
             job.begin("Tracing the lines")
             lines, settings = light_field.traced_network(views, cores, confidence, min_length)
-        if refusal is not None:
-            lines = light_field.without_calibration(self, views, lines, refusal)
+            if refusal is not None:
+                lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
-        lines.provenance = record_of(views.metadata, settings, log.messages)
+        lines.provenance = record_of(views.metadata, settings, doubts)
         widen_void_depths(lines)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
@@ -837,19 +840,18 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             withhold_vectors,
         )
 
-        log = WarningLog()
         scan_state.check_scan(self)
-        with stages(STAGES, "Refined", checks.wanted(show_progressbar)) as job:
+        show = checks.wanted(show_progressbar)
+        with watch_doubts(name_subject(self)) as doubts, stages(STAGES, "Refined", show) as job:
             check_inputs(self, lines)
             is_angle_recorded = lines.metadata.has_item(scan_state.DISC)
             if not self.metadata.has_item(scan_state.DISC) and not is_angle_recorded:
                 self.calibrate_disc(show_progressbar=False)
             reading = ScanReading.of(self, lines, False)
-            of_scan = warnings_of(self)  # only now that the outdated ones are gone
+            of_scan = doubts_of(self)  # only now that the outdated ones are gone
             refined = refined_network(reading, lines, foil, job)
-        withhold_vectors(refined, self, [*(of_scan if foil is None else []), *log.messages])
-        log.messages[:0] = of_scan
-        widen_void_depths(log.added_to(refined, "refine"))
+        withhold_vectors(refined, self, [*(of_scan if foil is None else []), *doubts])
+        widen_void_depths(add_doubts(refined, "refine", [*of_scan, *doubts]))
         return refined
 
     def next_reflections(
@@ -985,9 +987,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 "Stereo.defocus"
             )
             if defocus_sign is not None and not is_in_focus:
-                withdraw_warnings(self, "calibrate_rotation", Doubt.FOCUS_SIDE_UNKNOWN)
+                withdraw_doubts(self, "calibrate_rotation", DoubtCode.FOCUS_SIDE_UNKNOWN)
         return refusal
 
+    @records_doubts("virtual_stereo")
     def virtual_stereo(
         self,
         layout: Layout | None = None,
@@ -1063,7 +1066,6 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.virtual_stereo("line", n_views=5, direction=37.0, rotation=-18.0).n_views
         5
         """
-        log = WarningLog()
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
@@ -1079,7 +1081,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 )
             views = projecting.light_field_views(self, direction, rotation, show_progressbar)
             ancestry.note_scan(views, self, has_own_rotation)
-            return log.added_to(views, "virtual_stereo")
+            return views
         axes, disc = projecting.image_axes(self), scan_state.read(self).disc
         rotation, flip = projecting.scan_rotation(self, rotation)
         if sum(own is not None for own in (positions, segments, masks)) > 1:
@@ -1106,7 +1108,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         if layout is None and direction == "auto" and not has_own_detectors:
             link_to_scan(views, self, rotation, detectors)
         ancestry.note_scan(views, self, has_own_rotation)
-        return log.added_to(views, "virtual_stereo")
+        return views
 
     def _calibrate_for_views(self, has_own_rotation: bool, show_progressbar: bool | None) -> None:
         """Calibrate what virtual views need, as `reconstruct` does."""

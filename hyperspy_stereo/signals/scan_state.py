@@ -13,7 +13,7 @@ import numpy as np
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes

@@ -16,7 +16,7 @@ from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_of, records_doubts
 from hyperspy_stereo.scan.segments.titles import find_quadrants
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
@@ -68,6 +68,7 @@ class StereoPair(ViewStack):
         return show_views(self)
 
     @classmethod
+    @records_doubts("from_images")
     def from_images(
         cls,
         left: BaseSignal | np.ndarray,
@@ -108,17 +109,18 @@ class StereoPair(ViewStack):
         >>> StereoPair.from_images(left, right, stereo_angle=8, pixel_size=2.5, units="nm")
         <StereoPair, title: , dimensions: (2|64, 64), stereo angle 8°, 2.5 nm/px>
         """
-        log = WarningLog(left, right)
         if is_series((left, right)):
             settings = stereo_angle, geometry, pixel_size, units
             return over_time(lambda a, b: cls.from_images(a, b, *settings), (left, right))
-        incidence = incidence_pair(*checks.stereo_angles([stereo_angle], stacklevel=3))
+        incidence = incidence_pair(*checks.stereo_angles([stereo_angle]))
         if check_geometry(geometry) == "tilt":
             warn_of_other_tilt(left, right, float(stereo_angle))
         pair = StereoPair(**stacked({"left": left, "right": right}, pixel_size, units))
-        return log.recorded_in(pair.set_incidence(incidence, geometry), "from_images")
+        add_doubts(pair, "from_images", [*doubts_of(left), *doubts_of(right)])
+        return pair.set_incidence(incidence, geometry)
 
     @classmethod
+    @records_doubts("from_segments")
     def from_segments(
         cls,
         images: Sequence[BaseSignal | np.ndarray] | BaseSignal | np.ndarray,
@@ -199,7 +201,7 @@ class StereoPair(ViewStack):
         4
         """
         items = as_list(images)
-        log = WarningLog(*items)
+        inherited = [doubt for image in items for doubt in doubts_of(image)]
         if len(items) < 2:
             raise ValueError(f"at least two images are needed, got {len(items)}.")
         check_defocus_sign(defocus_sign)
@@ -241,7 +243,7 @@ class StereoPair(ViewStack):
             segment_geometry.write_source(views, source, defocus_sign)
         if kikuchi is not None:
             views._write_kikuchi(checks.real_number(kikuchi, "kikuchi", "degrees"))
-        return log.recorded_in(views, "from_segments")
+        return add_doubts(views, "from_segments", inherited)
 
     def as_lazy(self, *args: Any, **kwargs: Any) -> LazyStereoPair:
         """Return lazy views as HyperSpy does; a pair keeps its reference to its scan."""
@@ -251,6 +253,7 @@ class StereoPair(ViewStack):
         lazy._ancestry = self._ancestry and replace(self._ancestry, lazy_data=None)
         return lazy
 
+    @records_doubts("align")
     def align(self, tilt_axis: float | None = None, min_inliers: int = 8) -> StereoPair:
         """Register images of a tilted specimen and rotate the tilt axis to the vertical.
 
@@ -308,7 +311,6 @@ class StereoPair(ViewStack):
         from hyperspy_stereo.engines.multiview.stereo_pair import pose_by_lines
         from hyperspy_stereo.registration.views import register_views
 
-        log = WarningLog()
         self._check_images(2)
         check_size(self.data.shape, "align")
         if self.metadata.has_item(RECORDED):
@@ -331,7 +333,7 @@ class StereoPair(ViewStack):
         result.metadata.set_item("Stereo.epipolar_angle", 0.0)
         result.metadata.set_item("Stereo.geometry", self.geometry)
         result._write_incidence(registered.incidence)
-        return log.added_to(result, "align")
+        return result
 
     def _with_images(self, images: np.ndarray, to_input: np.ndarray) -> StereoPair:
         """These views on another grid; the affine `to_input` leads from its px to the present."""
@@ -348,6 +350,7 @@ class StereoPair(ViewStack):
         result._write_view_transform(to_input)
         return result
 
+    @records_doubts("denoise")
     def denoise(
         self,
         mask: np.ndarray | None = None,
@@ -387,10 +390,10 @@ class StereoPair(ViewStack):
         """
         from hyperspy_stereo.signals.steps.denoising import denoised_views
 
-        log = WarningLog()
         check_size(self.data.shape, "denoise")
-        return log.added_to(denoised_views(self, mask, steps, show_progressbar), "denoise")
+        return denoised_views(self, mask, steps, show_progressbar)
 
+    @records_doubts("detect_dislocations", replaces=True)
     def detect_dislocations(
         self,
         method: str = AUTOMATIC,
@@ -472,7 +475,6 @@ class StereoPair(ViewStack):
         >>> pair.detect_dislocations(show_progressbar=False).mask().shape
         (2, 64, 64)
         """
-        log = WarningLog()
         check_size(self.data.shape, "detect_dislocations")
         if weights is not None:
             settings["weights"] = weights
@@ -492,7 +494,7 @@ class StereoPair(ViewStack):
             maps: Any = views._specialised()._detect_lines(method, settings, show_progressbar)
         if calibration is not None:
             calibrate_map(maps, *calibration)
-        return log.recorded_in(maps, "detect_dislocations")
+        return maps
 
     def _detect_lines(
         self, method: str, settings: dict[str, Any], show_progressbar: bool | None
@@ -542,6 +544,7 @@ class StereoPair(ViewStack):
 
         return score_views(self, reference, tolerance, show_progressbar)
 
+    @records_doubts("detect_particles", replaces=True)
     def detect_particles(
         self,
         diameter: Length | None = None,
@@ -594,7 +597,6 @@ class StereoPair(ViewStack):
         """
         from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 
-        log = WarningLog()
         if self.axes_manager.navigation_dimension == 2:
             quiet: dict[str, Any] = {"show_progressbar": False, **settings}
             series: Any = MapSeries(
@@ -607,11 +609,12 @@ class StereoPair(ViewStack):
         ancestry.warn_of_new_calibration(self)
         views = segment_geometry.check_for_particles(self)
         maps: Any = detected_particles(views, diameter, method, settings, show_progressbar)
-        return log.recorded_in(maps, "detect_particles")
+        return maps
 
     def _particle_method(self, method: str) -> str:
         return method
 
+    @records_doubts("tomogram")
     def tomogram(
         self,
         method: str = "wbp",
@@ -668,12 +671,12 @@ class StereoPair(ViewStack):
         >>> float(tomogram.axes_manager["z"].axis[tomogram.data[:, 4, 16].argmax()])
         8.0
         """
-        log = WarningLog(self)
         volume = tomograms.tomogram_of(
             self, method, thickness, polarity, iterations, show_progressbar, window
         )
-        return log.added_to(volume, "tomogram")
+        return add_doubts(volume, "tomogram", doubts_of(self))
 
+    @records_doubts("place_tomogram")
     def place_tomogram(self, volume: Any, axes: str = "zyx") -> Tomogram:
         """Give a tomogram that another program made from these views the frame of :meth:`tomogram`.
 
@@ -691,8 +694,8 @@ class StereoPair(ViewStack):
         ValueError
             If `axes` does not name three axes, or the volume's shape does not fit the images.
         """
-        log = WarningLog(self)
-        return log.added_to(tomograms.placed_tomogram(self, volume, axes), "place_tomogram")
+        placed = tomograms.placed_tomogram(self, volume, axes)
+        return add_doubts(placed, "place_tomogram", doubts_of(self))
 
     def gui(self, display: bool = True, toolkit: str | Iterable[str] | None = None, **knobs: Any):
         """Show a panel that goes from these views to lines in 3D and their crystal."""

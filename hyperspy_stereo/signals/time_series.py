@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -13,8 +12,9 @@ from tqdm import tqdm
 from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.noise.film_frames import survey_frames
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, RecordedWarning, warn_user
 from hyperspy_stereo.runtime.cluster import active_client, as_finished
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning, RecordedWarning
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.tracking.time_series import TimeSeries
@@ -84,7 +84,7 @@ def for_each_frame(
         results[number] = result
         if client is not None and hasattr(result, "provenance"):  # they were issued on the worker
             for message in result.provenance["Stereo"].get("warnings", []):
-                warnings.warn(f"Frame {number}: {message}", RecordedWarning, stacklevel=4)
+                report_doubt(f"Frame {number}: {message}", RecordedWarning)
     units = time.units if isinstance(time.units, str) else ""
     return TimeSeries([results[number] for number in range(time.size)], time.axis, units)
 
@@ -166,13 +166,13 @@ class MapSeries:
         of_views = np.moveaxis(self._views.data, 1, 0)
         surveys = [survey_frames(frames, is_bright_field=False) for frames in of_views]
         if len(broken := np.flatnonzero(~np.all([each.is_whole for each in surveys], axis=0))):
-            warn_user(
+            report_doubt(
                 f"These frames are blank, dark or unfinished: frame {', '.join(map(str, broken))}. "
                 "What they lack is missing from their results; link() steps over `gap` frames.",
                 ImageQualityWarning,
             )
         if (redundancy := min(each.redundancy for each in surveys)) > 1:
-            warn_user(
+            report_doubt(
                 f"The frames are not independent: {redundancy:.1f} of them share the noise of one, "
                 "as repeated or averaged frames do. Speeds between neighbouring frames are then "
                 f"wrong: take the recorded frames, as by inav[:, ::{surveys[0].lag}].",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -15,10 +14,9 @@ from hyperspy.signals import BaseSignal, Signal2D
 from hyperspy_stereo.files.axes import calibrate, restore_pixel_sizes
 from hyperspy_stereo.geometry.affine import affine_scale, compose_affine
 from hyperspy_stereo.geometry.views import ViewGeometry, check_geometry, stereo_angle
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
@@ -212,12 +210,11 @@ class ViewStack(SafeSaving, Signal2D):
             return
         angle = stereo_angle(incidence)
         if not np.isclose(stated, angle, rtol=1e-3):
-            warnings.warn(
+            report_doubt(
                 f"metadata.Stereo.angle is {stated:.4g} degrees, but depths come from the "
                 f"incidences, which are {angle:.4g} degrees apart. Correct the views by "
                 "set_incidence(...), or the result by rescale(stereo_angle=...).",
                 CalibrationWarning,
-                stacklevel=3,
             )
 
     @property
@@ -231,6 +228,7 @@ class ViewStack(SafeSaving, Signal2D):
         """Largest angle between two of the views, in degrees."""
         return stereo_angle(self.incidence)
 
+    @records_doubts("set_incidence", replaces=True)
     def set_incidence(self, incidence: np.ndarray, geometry: str | None = None) -> ViewStack:
         """Set the directions of the views in the metadata, and return this signal.
 
@@ -257,7 +255,6 @@ class ViewStack(SafeSaving, Signal2D):
         >>> pair.set_incidence([4, -4], "tilt").incidence.round(1).tolist()
         [[69.8, 0.0], [-69.8, 0.0]]
         """
-        log = WarningLog()
         rows = checks.number_array(incidence, "incidence")
         known = geometry or self.metadata.get_item("Stereo.geometry")
         largest = np.abs(rows).max(initial=0)
@@ -266,12 +263,11 @@ class ViewStack(SafeSaving, Signal2D):
             rows = _incidence_of_tilts(rows, known)
         elif known == "tilt" and 0 < largest <= 30 and np.allclose(rows, rows.round(1)):
             # Small round numbers are most likely the degrees of a stage.
-            warnings.warn(
+            report_doubt(
                 "rows (theta_x, theta_y) are in mrad, and the largest tilt is only "
                 f"{np.rad2deg(largest / 1000):.2g} degrees: if they were meant in degrees, give "
                 'one number for each view, set_incidence([-4, 0, 4], "tilt").',
                 CalibrationWarning,
-                stacklevel=2,
             )
         if rows.shape != (self.n_views, 2) or not np.isfinite(rows).all():
             raise ValueError(
@@ -285,7 +281,7 @@ class ViewStack(SafeSaving, Signal2D):
             del self.metadata.Stereo.Apertures
         if self.metadata.has_item(SEGMENT_GEOMETRY):
             del self.metadata.Stereo.SegmentGeometry
-        return log.recorded_in(self, "set_incidence")
+        return self
 
     def _write_incidence(self, rows: np.ndarray) -> None:
         self.metadata.set_item(INCIDENCE, rows)

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.records.summaries import html_card
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.summaries import html_card
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.filtrations import FAMILIES
 from hyperspy_stereo.topology.networks import LineGraph
@@ -388,7 +389,7 @@ class ConditionRanking:
         """Label of the best condition whose depths are not in doubt; it warns if all are."""
         best = self._find_best()
         if best is None:
-            warn_user(f"{ALL_IN_DOUBT} This is the first of the ranking.", ImageQualityWarning)
+            report_doubt(f"{ALL_IN_DOUBT} This is the first of the ranking.", ImageQualityWarning)
         return self.labels[int(self.ranking[0]) if best is None else best]
 
     def _find_best(self) -> int | None:

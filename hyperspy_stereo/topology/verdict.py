@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.records.summaries import format_length
+from hyperspy_stereo.runtime.summaries import format_length
 from hyperspy_stereo.topology.agreement import Agreement
 from hyperspy_stereo.topology.matching import Coverage
 from hyperspy_stereo.topology.networks import LineGraph

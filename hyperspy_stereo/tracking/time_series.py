@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -159,7 +160,7 @@ class TimeSeries(Sequence[Any]):
                 lines, [each.source_images for each in self.results]
             )
         if not is_known.all():
-            warn_user(
+            report_doubt(
                 "The lines move together and are nearly parallel, and no texture tells drift from "
                 f"glide. So {np.count_nonzero(~is_known)} frames have no speed. If the specimen "
                 "rests, or the frames are aligned, give link(drift=False).",

@@ -6,14 +6,14 @@ import hashlib
 import itertools
 import json
 import os
-import warnings
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.files.kinds import TRAINING_CONFIG, FileKind
 from hyperspy_stereo.files.writing import check_writable, replacing, write_file
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     import torch
@@ -83,11 +83,10 @@ def _keep_configuration(path: Path) -> None:
     names = (path.with_name(f"{path.stem}_config_{number}.json") for number in itertools.count(1))
     copy = next(name for name in names if not name.exists())
     write_file(copy, path.read_bytes())
-    warnings.warn(
+    report_doubt(
         f"{path.name} was the configuration of a training, and the weights need that name for "
         f"their description. The configuration is now {copy}.",
         RecordedWarning,
-        stacklevel=3,
     )
 
 

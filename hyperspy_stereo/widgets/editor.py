@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
@@ -10,10 +9,9 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.records.warning_classes import (
-    AlignmentWarning,
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel, Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
@@ -74,10 +72,9 @@ class Editor(CorrectionPanel):
             codes = ", ".join(edit.code for edit in self._unused)
             fact = f"Not applied, but kept in {file.path.name}: {codes}."
             doubts.append(" ".join([fact, *dict.fromkeys(refusals)]))
-        log = WarningLog()
-        for doubt in doubts:
-            warnings.warn(doubt, AlignmentWarning, stacklevel=5)
-        log.added_to(self.lines, "edit")
+        of_file = [Doubt(text, AlignmentWarning) for text in doubts]
+        report_doubts(of_file)
+        add_doubts(self.lines, "edit", of_file)
         self._fits = {n: each for n, each in self._fits.items() if n < len(self._edits)}
         self._file = file
         self._needs_file |= saved.start is not given

@@ -17,13 +17,10 @@ from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.records.warning_classes import (
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.cell_output import (
-    in_red,
-)
+from hyperspy_stereo.widgets.cell_output import in_red
 from hyperspy_stereo.widgets.editing.correction_panel import Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
@@ -113,10 +110,10 @@ class LineEditor(Editor):
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> LineEditor:
         """Add the line that the image shows between two positions."""
-        log = WarningLog()
-        new = with_drawn_line(self.lines, self._views, start, end)
-        self._changed("draw", new, start, end)
-        log.added_to(self.lines, "edit")
+        with watch_doubts() as doubts:
+            new = with_drawn_line(self.lines, self._views, start, end)
+            self._changed("draw", new, start, end)
+        add_doubts(self.lines, "edit", doubts)
         return self
 
     def join(self, first: ArrayLike, second: ArrayLike) -> LineEditor:

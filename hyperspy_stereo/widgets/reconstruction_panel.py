@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -15,7 +14,8 @@ from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.records.provenance import is_from_light_field
+from hyperspy_stereo.runtime.doubts import collect_doubts
+from hyperspy_stereo.runtime.provenance import is_from_light_field
 from hyperspy_stereo.signals.light_field import LightField
 from hyperspy_stereo.signals.steps.showing.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
@@ -205,12 +205,10 @@ def read_crystal(fields: dict[str, Any]) -> dict[str, Any]:
         angles = numbers_of(text["angles"], "α, β, γ")
         group, crystal = text["group"].strip(), None
         if edges and angles and group:
-            with warnings.catch_warnings():
-                warnings.simplefilter("error", UserWarning)
-                try:
-                    crystal = crystal_from_lattice((*edges, *angles), group)
-                except UserWarning as warning:  # nobody would see it
-                    raise ValueError(str(warning)) from None
+            with collect_doubts() as doubts:
+                crystal = crystal_from_lattice((*edges, *angles), group)
+            if doubts:  # nobody would see a warning
+                raise ValueError(doubts[0].text)
     return {
         "crystal": crystal,
         "zone_axis": indices_of(fields["zone_axis"].value, "zone axis"),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, field, fields, replace
 from functools import reduce
@@ -16,8 +15,9 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.records.provenance import variable_name
-from hyperspy_stereo.records.summaries import format_with_error
+from hyperspy_stereo.runtime.doubts import collect_doubts
+from hyperspy_stereo.runtime.provenance import variable_name
+from hyperspy_stereo.runtime.summaries import format_with_error
 from hyperspy_stereo.signals.light_field import LightField
 
 if TYPE_CHECKING:
@@ -360,13 +360,12 @@ class ReconstructionSteps:
             names = {STEPS[before]: made}
         if step == "crystal":
             names |= {**IMPORTED, "phase": self.knobs.crystal}
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always", UserWarning)
+        with collect_doubts() as doubts:
             for call in self._calls(step):
                 # Pictures and tables are left to whoever shows them.
                 if not call.function.endswith(("plot", "plot_stereogram", "burgers_candidates")):
                     call.run(names)
-        self.warned[step] = [str(w.message) for w in caught if issubclass(w.category, UserWarning)]
+        self.warned[step] = [doubt.text for doubt in dict.fromkeys(doubts) if doubt.category]
         result = names[STEPS[step]]
         self._results[step] = (self._key(step), result)
         return result

@@ -17,7 +17,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.plotting.detector_chart import show_disc
 from hyperspy_stereo.plotting.overlay import anaglyph, scale_bar, stretch
 from hyperspy_stereo.plotting.style import EYES, KIKUCHI, new_figure, plain_style, png_of
-from hyperspy_stereo.records.provenance import variable_name
+from hyperspy_stereo.runtime.provenance import variable_name
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 from hyperspy_stereo.widgets.detector_pair import DetectorPair, LiveViews

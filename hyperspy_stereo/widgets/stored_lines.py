@@ -10,7 +10,7 @@ from hyperspy_stereo.geometry.rescaling import Rescaling
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.record.parts import complete_parts
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_SHIFT_PX = 0.5  # of a point that counts as the same, in the image and in its disparity

@@ -5,7 +5,7 @@ import pytest
 
 from benchmarks.columns.shapes import AXES, BOND, OTHER_SHAPES, counted_particle, particle
 from hyperspy_stereo.columns import shapes
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 
 def test_only_one_whole_particle_has_a_shape():

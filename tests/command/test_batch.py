@@ -3,7 +3,6 @@
 import csv
 import os
 import shutil
-import warnings
 from pathlib import Path
 
 import h5py
@@ -19,6 +18,7 @@ from hyperspy_stereo.command.outputs import RESULT_FILES, Result, write_result
 from hyperspy_stereo.files.companions import files_behind
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.plotting.report.page import PAGE
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -27,7 +27,7 @@ REPORT = PAGE.format(title="", style="", specimen="", sources="From a test", sec
 
 def counted_lines(job):
     """Return as many lines as the last file behind the scan says."""
-    warnings.warn("The step is unknown.", CalibrationWarning, stacklevel=1)
+    report_doubt("The step is unknown.", CalibrationWarning)
     n_lines = int(files_behind(job.scan)[-1].read_text())
     points = np.random.default_rng(0).uniform(0, 50, (2 * n_lines, 3))
     return Result(DislocationNetwork(points, np.repeat(np.arange(n_lines), 2)))

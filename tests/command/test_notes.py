@@ -7,7 +7,7 @@ from tifffile import imwrite
 
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.sheets.cells import read_index_cell
@@ -156,11 +156,13 @@ def test_the_files_fill_empty_cells_and_typed_values_win(run):
         signal.metadata.set_item("Acquisition_instrument.TEM", {"beam_energy": 300, "Stage": stage})
         signal.save(f"area/{name}.hspy")
     table = "file,g,zone axis,g azimuth,energy\na.hspy,200,011,5,200\nb.hspy,200,011,5,200\n"
-    log = WarningLog()
-    recorded = images_of(run, *OPTIONS, table=table)
+    with collect_doubts() as doubts:
+        recorded = images_of(run, *OPTIONS, table=table)
     assert recorded.notes.holder_angles.tolist() == [[-8, 3], [9, 3]]
     assert (recorded.beam_energy, recorded.images[0].step) == (200, pytest.approx(2))
-    assert "a.hspy states 300 keV, and the given 200 keV are used." in log.messages
+    assert "a.hspy states 300 keV, and the given 200 keV are used." in [
+        each.text for each in doubts
+    ]
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.plotting.metallurgy.projection import choose_view
-from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from tests.crystal.cif_files import FILES, write_cif
 
 ORIGIN = (0, 0, 0)
@@ -86,7 +86,7 @@ def test_a_load_warns_of_indices_that_the_package_has_chosen(is_typed):
     network = drawn([((1, 0, -1), ORIGIN, (1, -2, 1))])
     record = {"g": ["", "(200)"], "zone_axis": ["", "[011]"], "kind": "images"}
     network.note(Series=record | {"indexed_by": "patterns", "are_indices_typed": is_typed})
-    with defer_warnings() as log:
+    with collect_doubts() as log:
         network.slip_table()
         assert not log.categories
         network.slip_table(load=(0, 0, 1))

@@ -16,7 +16,7 @@ import pytest
 from PIL import Image
 
 from hyperspy_stereo.datasets import fetch_measured_series, measured_series
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 TUTORIAL = Path(__file__).parents[2] / "notebooks" / "08_measured_images.ipynb"
 NAMES = {-18.9: "img-18.9.bmp", -8.2: "img-8.2.bmp", 4.9: "img+4.9.bmp", 17.3: "img+17.3.bmp"}

@@ -13,13 +13,13 @@ import pytest
 from hyperspy_stereo import load
 from hyperspy_stereo.files import arina
 from hyperspy_stereo.files.companions import files_behind
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 ENERGY = "Acquisition_instrument.TEM.beam_energy"
 SETTINGS = "entry/instrument/detector/detectorSpecific"
 FRAMES = "entry/data/data"
 pytestmark = pytest.mark.filterwarnings(
-    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "error::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 
 

@@ -5,7 +5,7 @@ import pytest
 
 from hyperspy_stereo import load
 from hyperspy_stereo.files.companions import files_behind
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.direct_reading import untouched_file
 
 FRAMES = np.random.default_rng(0).normal(50, 9, (3, 5, 130, 128)).astype("<f4")
@@ -17,7 +17,7 @@ FIELD = (
     "</full_scan_field_of_view>"
 )
 pytestmark = pytest.mark.filterwarnings(
-    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "error::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 
 

@@ -14,7 +14,7 @@ from hyperspy_stereo.scan.direct_reading import untouched_file
 ENERGY = "Acquisition_instrument.TEM.beam_energy"
 COUNTS = np.random.default_rng(0).integers(0, 900, (3, 5, 12, 10), np.uint16)
 pytestmark = pytest.mark.filterwarnings(
-    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "error::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 
 

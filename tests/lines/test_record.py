@@ -216,7 +216,7 @@ def assert_whole(network, has_images):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("error::hyperspy_stereo.records.warning_classes.RecordedWarning")
+@pytest.mark.filterwarnings("error::hyperspy_stereo.runtime.warning_classes.RecordedWarning")
 @pytest.mark.parametrize("seed", range(16))
 def test_every_part_survives_any_steps_in_any_order(seed, tmp_path):
     rng = np.random.default_rng(seed)
@@ -290,7 +290,7 @@ def test_vtk_colours_a_file_of_format_11_by_burgers_vector(tmp_path):
     assert legend == "0: unknown, 1: 1/2[01-1], 2: 1/2[110]"
 
 
-@pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.RecordedWarning")
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.RecordedWarning")
 @pytest.mark.parametrize("suffix", [".ca", ".data"])
 @pytest.mark.parametrize("doubts", [[], [MAY_BE_MIRRORED], [f"scans[1]: {FLIP_UNKNOWN}"]])
 def test_exports_call_signs_measured_only_without_a_doubt(suffix, doubts, tmp_path):

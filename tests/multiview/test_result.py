@@ -195,7 +195,7 @@ def test_a_deleted_line_shows_in_the_difference_and_is_drawn_at_its_depth(drawn)
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.ImageQualityWarning")
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.ImageQualityWarning")
 def test_refining_restores_a_depth_and_keeps_what_was_decided_by_hand(drawn, tmp_path):
     network = drawn.network
     point = middle_of(network, 1)
@@ -216,7 +216,7 @@ def test_refining_restores_a_depth_and_keeps_what_was_decided_by_hand(drawn, tmp
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.ImageQualityWarning")
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.ImageQualityWarning")
 def test_a_doubtful_junction_is_unresolved(drawn):
     editor = drawn.network.inspect(drawn.signals)
     sure = editor.join(drawn.network.lines[3][-1], middle_of(drawn.network, 0)).lines

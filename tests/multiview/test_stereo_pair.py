@@ -15,9 +15,10 @@ from hyperspy_stereo.engines.multiview.posing.pair import pair_rotations
 from hyperspy_stereo.engines.multiview.stereo_pair import pose_by_lines
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine, rotation_affine
 from hyperspy_stereo.image.margins import blank_margins
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, warnings_of
 from hyperspy_stereo.registration import views as registration
 from hyperspy_stereo.registration.by_lines import NoAgreementError
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from tests.multiview.drawn_views import SIDE_PX, draw_arcs, draw_lines
 
 ANGLE_DEG = 16.0

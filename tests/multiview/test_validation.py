@@ -7,7 +7,7 @@ import pytest
 
 from hyperspy_stereo.engines.multiview.reconstruction import reconstruct_geometry
 from hyperspy_stereo.engines.multiview.validation import check_by_prediction
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from tests.multiview.drawn_views import (
     GROUPS,
     STEP_NM,

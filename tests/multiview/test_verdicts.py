@@ -18,7 +18,7 @@ from hyperspy_stereo.lines.series.next_reflection import advise_reflection, coun
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import NO_VERDICT
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.by_hand.overruling import overrule
 from tests.multiview.drawn_result import drawn_result
 

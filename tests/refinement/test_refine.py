@@ -18,7 +18,7 @@ from hyperspy_stereo.engines.refinement.result import MIN_PROBABILITY
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 

@@ -6,7 +6,7 @@ import pytest
 from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import denoising
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.signals.steps.denoising import _warn_if_slow

@@ -9,7 +9,7 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.fringes.carrier import find_carrier
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

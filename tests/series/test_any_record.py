@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 from tests.series.noted_routes import route
 

@@ -15,7 +15,7 @@ from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
 from hyperspy_stereo.engines.light_field.by_hand import corrections
 from hyperspy_stereo.engines.light_field.by_hand.change import changed_network
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.series.by_hand.refit import refit_network
 from hyperspy_stereo.signals.results.chosen_vectors import (
     apply_conservation,

@@ -25,7 +25,7 @@ from hyperspy_stereo.series.scans.joining import JointFit, find_unexplained
 from tests.series.modelled_series import junction
 
 pytestmark = pytest.mark.filterwarnings(
-    "ignore::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "ignore::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 COPPER = crystal("Cu")
 

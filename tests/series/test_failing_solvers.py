@@ -13,8 +13,8 @@ from hyperspy_stereo.engines.joint_fit.joint_search import JointSearch
 from hyperspy_stereo.engines.joint_fit.moves import geometry
 from hyperspy_stereo.engines.joint_fit.topology import programme
 from hyperspy_stereo.engines.joint_fit.topology.meetings import Meeting
-from hyperspy_stereo.records.warning_classes import RecordedWarning
 from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.series.micrographs.by_contrast import unexplained_if_solver_fails
 from tests.series.modelled_series import junction, segments_of
 from tests.series.test_joint_fit import lowered

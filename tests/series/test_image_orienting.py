@@ -8,7 +8,7 @@ import pytest
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.engines.multiview.notes.orienting import orient_images
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from tests.series.noted_routes import ROUTES, careless, misorientation, route
 
 PAIR = {

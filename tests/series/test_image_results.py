@@ -18,7 +18,7 @@ from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE, colouring_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from tests.series.modelled_images import (
     CORNER,
     THICKNESS,

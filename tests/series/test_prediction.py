@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.series.prediction import (
     warn_if_mispredicted,
 )
 from hyperspy_stereo.lines.series.record import recording_noun
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from tests.series.modelled_images import NAMES, network_of_images, prediction_of
 from tests.series.modelled_series import junction, network_of

@@ -11,7 +11,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import simulate_image_trial
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from tests.command.whole_jobs import fraction_with_true_vector
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

@@ -23,7 +23,7 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
@@ -33,7 +33,7 @@ from hyperspy_stereo.widgets.editing import edit_file
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.RecordedWarning"),
+    pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.RecordedWarning"),
 ]
 SEED, SHAPE = 84_903, (56, 64)
 TWO_TILTS_SEED = 97_103  # which puts them on either side of the zone axis
@@ -247,7 +247,7 @@ def test_another_area_is_refused_by_name_even_if_it_is_the_first():
     noted = [Mock(number=n, solution=Mock(is_as_noted=True)) for n in range(2)]
     remarks = Remarks()
     assert _fit_explained(noted, {0: others[0], 1: foreign}, remarks, 0.5) == ([0], None)
-    assert any("is left out" in text for text, _ in remarks.messages)
+    assert any("is left out" in doubt.text for doubt in remarks.doubts)
 
 
 def test_another_grain_is_refused_by_name_and_no_scan_is_changed():

@@ -6,13 +6,14 @@ from threading import Barrier
 
 import pytest
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.remarks import Remarks
 
 
 def warn(text):
-    warnings.warn(text, CalibrationWarning, stacklevel=1)
+    report_doubt(text, CalibrationWarning)
 
 
 def test_two_threads_keep_their_warnings_and_later_ones_are_shown():
@@ -24,7 +25,7 @@ def test_two_threads_keep_their_warnings_and_later_ones_are_shown():
             barrier.wait()
             in_threads(warn, [f"{name}1", f"{name}2"])
             barrier.wait()
-        return sorted(text for text, _ in remarks.messages)
+        return sorted(doubt.text for doubt in remarks.doubts)
 
     with pytest.warns(CalibrationWarning) as shown, ThreadPoolExecutor(2) as pool:
         assert list(pool.map(collect, "ab")) == [["a1", "a2"], ["b1", "b2"]]
@@ -37,4 +38,4 @@ def test_a_discarded_attempt_leaves_no_warning_but_those_of_other_libraries():
     with pytest.warns(RuntimeWarning), outer.of(), Remarks().of():
         warn("refuted")
         warnings.warn("foreign", RuntimeWarning, stacklevel=1)
-    assert outer.messages == []
+    assert outer.doubts == []

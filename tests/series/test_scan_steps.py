@@ -1,13 +1,13 @@
 """Steps of single scans: their warnings, what is remembered of them, and the clock of their bar."""
 
 import time
-import warnings
 
 import numpy as np
 import pytest
 
 from hyperspy_stereo import CalibrationWarning, Diffraction4DStereo
 from hyperspy_stereo.runtime import progress
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import scan_steps
 
@@ -19,14 +19,14 @@ def test_only_a_changed_scan_is_done_again_and_each_keeps_its_warning(n_threads,
 
     def measure(scan):
         calls.append(int(scan.data.max()))
-        warnings.warn(f"It has {scan.data.max()}.", CalibrationWarning, stacklevel=1)
+        report_doubt(f"It has {scan.data.max()}.", CalibrationWarning)
         return scan.data.max()
 
     def run():
         remarks = Remarks()
         steps = [scan_steps.Step(*each, measure, ()) for each in zip(scans, "abc", strict=True)]
         results = scan_steps.run_side_by_side(steps, progress.Stages(["All"], False), remarks)
-        return results, [text for text, _ in remarks.messages]
+        return results, [doubt.text for doubt in remarks.doubts]
 
     run()
     scans[1].data[1, 2] = 7

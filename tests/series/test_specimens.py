@@ -14,7 +14,7 @@ from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from tests.series.drawn_figure import G, draw_seamed_panels
 

@@ -13,7 +13,7 @@ from hyperspy_stereo.engines.joint_fit.joint.arms import Arm, resample
 from hyperspy_stereo.engines.joint_fit.result.tilt_check import measure_agreement
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from tests.series.modelled_series import STEP, junction, lines_in_scan, network_of, number_of
 
 SPOILERS = {

@@ -16,7 +16,8 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import band_along
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice

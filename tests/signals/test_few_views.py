@@ -13,7 +13,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.records.warning_classes import doubts_of, warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
 from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors, read_apertures
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 
@@ -225,7 +225,7 @@ def test_segments_give_the_depths_of_their_scan(scan, segment_maps, of_scan):
         flat = lines.replaced(points=lines.points * (1, 1, 0))
         assert agreement(lines, of_scan) > agreement(flat, of_scan) + 0.2
         assert "16 detectors" in repr(lines) and "halves" not in repr(lines)
-        assert "nearly_flat" not in doubts_of(lines)
+        assert "nearly_flat" not in doubt_codes_of(lines)
 
 
 @pytest.mark.slow
@@ -276,6 +276,6 @@ def test_results_that_are_hardly_better_than_flat_say_so(scan, of_scan, method, 
     innermost.data[:] = np.random.default_rng(0).binomial(innermost.data.astype(int), dose_fraction)
     with pytest.warns(UserWarning, match=r"constant-depth baseline.*s\.reconstruct\(\)"):
         lines = innermost.detect_dislocations(method).reconstruct()
-    assert "nearly_flat" in doubts_of(lines)
+    assert "nearly_flat" in doubt_codes_of(lines)
     flat = lines.replaced(points=lines.points * (1, 1, 0))
     assert agreement(lines, of_scan) < agreement(flat, of_scan) + 0.15

@@ -22,7 +22,7 @@ from hyperspy_stereo import (
 )
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.lines.detection.polarity import Polarity
-from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 from hyperspy_stereo.signals.steps.settings import tags
@@ -224,7 +224,7 @@ def test_an_option_that_loses_against_the_table_says_so(folder, capsys, monkeypa
         raise ValueError("This test needs no network.")
 
     monkeypatch.setattr("hyperspy_stereo.series.reconstructing.reconstruct_images", refuse)
-    with defer_warnings() as log:
+    with collect_doubts() as log:
         main(["series", "area", "--crystal=Ni", option])
     said = " ".join([*capsys.readouterr(), *log.categories])
     assert f"{option.partition('=')[0]} is " in said
@@ -264,7 +264,7 @@ def test_a_calibration_of_tem_is_not_used_in_stem(read):
 )
 def test_a_calibration_under_other_settings_is_doubted(read, change, words):
     earlier = calibrated_in(read, recorded_with(microscope="Talos", magnification=20_000))
-    with defer_warnings() as log:
+    with collect_doubts() as log:
         images = recorded_with(**{"microscope": "Talos"} | change)
         assert read(images, microscope=earlier).notes.holder_axis == 31
     doubts = [text for text in log.categories if "earlier series" in text]

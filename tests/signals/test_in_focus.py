@@ -13,8 +13,8 @@ from hyperspy_stereo.engines.light_field.quality import (
     allow_for_rotation,
 )
 from hyperspy_stereo.engines.light_field.rotation import Azimuth, LineEvidence, combine_azimuths
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.warning_classes import defer_warnings, doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode, collect_doubts
 from hyperspy_stereo.scan.rotation import RotationFit
 from hyperspy_stereo.signals.steps.rotation_by_lines import settle_rotation
 
@@ -44,11 +44,11 @@ def test_the_parallax_sharpens_the_lines_unless_it_is_far_from_them():
 )
 def test_the_mirror_image_is_settled_by_sure_lines_or_an_agreeing_side(lead, sign, angle, is_open):
     fit = RotationFit(30.0, 9.0, 60.0, 0.1, 100, 0)
-    with defer_warnings() as log:
+    with collect_doubts() as doubts:
         rotation = settle_rotation(evidence_for(30, lead), fit, True, sign)
     assert rotation.angle == pytest.approx(angle)
-    assert (Doubt.FOCUS_SIDE_UNKNOWN in map(doubt_of, log.messages)) == is_open
-    assert all("calibrate_like()" in message for message in log.messages)
+    assert (DoubtCode.FOCUS_SIDE_UNKNOWN in [each.code for each in doubts]) == is_open
+    assert all("calibrate_like()" in doubt.text for doubt in doubts)
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +68,7 @@ def test_a_scan_in_focus_needs_no_side_and_gives_its_lines(recording, is_turned)
     assert stereo.scan_rotation_by == "lines" and np.cos(np.radians(error)) > 0.85
 
     scan.calibrate_rotation(truth["rotation_deg"] + 180 * is_turned)
-    assert Doubt.ROTATION_CONTRADICTED not in doubts_of(scan)
+    assert DoubtCode.ROTATION_CONTRADICTED not in doubt_codes_of(scan)
     with_rotation = line_scores(scan.reconstruct(), truth)["depth"]
     assert line_scores(lines, truth)["depth"] > with_rotation - 0.15
 

@@ -18,7 +18,7 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
 from hyperspy_stereo.crystal.structure import Crystal, Site
 from hyperspy_stereo.datasets.demo_images import FOLDER, IMAGES
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
@@ -246,10 +246,10 @@ def test_a_missing_beta_is_said(read, tilts, which):
 
 @pytest.mark.parametrize("tilts", [[(0, 0)] * 2, [(-7, 0), (7, 0)], [(-7, 1), (0, 0)]])
 def test_zeros_of_a_stage_contradict_no_typed_angle(read, tilts):
-    log = WarningLog()
-    recorded = read(pair(tilts), holder_angles=TILTS, mode="BF-TEM")
+    with collect_doubts() as doubts:
+        recorded = read(pair(tilts), holder_angles=TILTS, mode="BF-TEM")
     np.testing.assert_array_equal(recorded.notes.holder_angles, TILTS)
-    assert not log.messages
+    assert not doubts
 
 
 def test_a_stage_that_never_moves_is_not_believed(read):
@@ -334,6 +334,6 @@ def test_an_earlier_result_gives_the_holder_at_its_own_scan_rotation(read):
 def test_the_small_cell_of_l1_0_is_named_but_not_that_of_b2(edges, group, is_usual):
     sites = Site("Fe", (0, 0, 0)), Site("Pt", (0.5, 0.5, 0.5))
     alloy = Crystal("FePt", (*edges, 90, 90, 90), sites, group, {"Fe": 0.003, "Pt": 0.003})
-    log = WarningLog()
-    warn_of_unusual_cell(alloy)
-    assert ["0.385 x 0.385 x 0.371 nm" in text for text in log.messages] == [True] * (not is_usual)
+    with collect_doubts() as doubts:
+        warn_of_unusual_cell(alloy)
+    assert ["0.385 x 0.385 x 0.371 nm" in each.text for each in doubts] == [True] * (not is_usual)

@@ -12,11 +12,8 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    doubts_of,
-    warnings_of,
-)
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.simulation.files import write_mib
 
 KNOWN = {"beam_energy": 200, "convergence_angle": 60, "step": 3.0, "defocus_sign": 1}
@@ -145,7 +142,7 @@ def test_an_earlier_calibration_that_does_not_fit_is_not_used(scan):
     assert "does not fit this scan" in str(said[0].message)
     turn = rotated.metadata.Stereo.scan_rotation - scan.metadata.Stereo.scan_rotation
     assert turn % 180 == pytest.approx(90, abs=5)
-    assert "focus_side_unknown" in doubts_of(rotated)
+    assert "focus_side_unknown" in doubt_codes_of(rotated)
 
     height, width = scan.data.shape[2:]
     halved = scan.data[:24, :24, ::2, ::2]

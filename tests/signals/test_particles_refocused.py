@@ -9,7 +9,7 @@ import pytest
 from benchmarks.particles.light_field import STEP_NM, depth_errors, drawn_scan
 from hyperspy_stereo import ParticleCloud, StereoPair
 from hyperspy_stereo.particles.detection import focal_stack
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
 
 KNOWN = {"diameter": 3 * STEP_NM, "polarity": "dark"}

@@ -14,7 +14,7 @@ from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.detection.area.blank_areas import find_holes
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.images import fingerprint_of, is_image, read_images
 from hyperspy_stereo.series.reading.region import check_memory, check_size
 from hyperspy_stereo.series.request import OperatorNotes

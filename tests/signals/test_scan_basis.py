@@ -10,7 +10,8 @@ from scipy import ndimage
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
 from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.signals.renewal.scan_basis import Basis, Stored

@@ -6,7 +6,8 @@ import pytest
 
 from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.segments.amplifiers import are_inverted, find_opposite_images
 from hyperspy_stereo.scan.segments.orders import find_arrangement
 from hyperspy_stereo.signals import loading
@@ -95,7 +96,7 @@ def test_the_rotation_may_be_left_out(virtual):
     lines = chain(recorded(virtual, defocus_sign=1).as_lazy())
     assert agreement(lines, expected) > 0.8
     assert lines.metadata.Stereo.SegmentGeometry.source == "measured"
-    assert "focus_side_unknown" not in doubts_of(lines)
+    assert "focus_side_unknown" not in doubt_codes_of(lines)
     with pytest.warns(CalibrationWarning) as said:
         guessed = check_for_lines(recorded(virtual, kikuchi=None))
     assert azimuth_error(guessed, azimuths_of(virtual)) < 20

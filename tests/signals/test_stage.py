@@ -5,7 +5,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import CalibrationWarning, StereoPair
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 
 def image_at(**stage):

@@ -9,7 +9,7 @@ from scipy import ndimage
 from hyperspy_stereo import AlignmentWarning, ImageQualityWarning, StereoPair
 
 pytestmark = pytest.mark.filterwarnings(
-    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "error::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 
 SIDE, TILTS = 72, np.arange(-60, 61, 5.0)

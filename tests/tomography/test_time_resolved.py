@@ -10,7 +10,7 @@ from hyperspy_stereo import AlignmentWarning, DislocationNetwork, ImageQualityWa
 from hyperspy_stereo.signals import Tomogram
 
 pytestmark = pytest.mark.filterwarnings(
-    "error::hyperspy_stereo.records.warning_classes.RecordedWarning"
+    "error::hyperspy_stereo.runtime.warning_classes.RecordedWarning"
 )
 
 N_VIEWS, SIDE, WINDOW = 60, 32, 10

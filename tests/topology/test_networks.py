@@ -125,7 +125,7 @@ def test_lines_that_pass_each_other_closely_are_neither_cut_nor_joined():
     assert network_of(noisy).topology_score(lines).similarity == 1
 
 
-@pytest.mark.filterwarnings("ignore::hyperspy_stereo.records.warning_classes.RecordedWarning")
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.RecordedWarning")
 def test_lines_at_wrong_places_score_below_cut_ones():
     truth = random_lines(1)
     cut = network_of(DAMAGE["cut"](truth, 12)).topology_score(truth)

@@ -15,7 +15,7 @@ from hyperspy_stereo.engines.light_field.by_hand.change import Change, changed_n
 from hyperspy_stereo.engines.light_field.by_hand.corrections import extend_line, traces_of
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.widgets.inspector.section import depth_jumps
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

@@ -24,7 +24,8 @@ from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.image.noise.film_frames import survey_frames
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -160,7 +161,7 @@ def _fit_image(
 
 def _warn_of_fit(fit: wave_fit.CountedColumns, name: str, is_soft: bool) -> None:
     if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
-        warn_user(
+        report_doubt(
             f"no particle up to {wave_fit.SETTINGS.most} atoms thick explains {name} well: do not "
             "trust its counts. Give the aberrations of your microscope, "
             "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
@@ -168,7 +169,7 @@ def _warn_of_fit(fit: wave_fit.CountedColumns, name: str, is_soft: bool) -> None
         )
     tilt = float(np.degrees(np.hypot(*fit.tilt)))
     if tilt > MAX_TILT_DEGREES:
-        warn_user(
+        report_doubt(
             f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
             "are less certain than those of a particle on it.",
             ImageQualityWarning,
@@ -183,7 +184,7 @@ def _warn_of_fit(fit: wave_fit.CountedColumns, name: str, is_soft: bool) -> None
         rival, remedy = "blur and contrast", "An image without the blur of vibration or drift"
     else:
         rival, remedy = "focus", "A higher dose, or more frames,"
-    warn_user(
+    report_doubt(
         f"The thickness is open in {name}: the mean column has {max(mean - 1.645 * sigma, 1):.1f} "
         f"to {mean + 1.645 * sigma:.1f} atoms, because thickness trades against {rival}. "
         f"{remedy} would settle it, as would a dark-field image. Steps between neighbouring "

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from fractions import Fraction
@@ -25,7 +24,8 @@ from hyperspy_stereo.crystal.structure import (
     face_centred_families,
 )
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup
@@ -51,13 +51,12 @@ def warn_of_assumed_vectors(crystal: Crystal) -> None:
     if crystal.burgers != _assume_vectors(crystal, fitting_setting(crystal)):
         return
     labels = [_family_label(crystal, each.uvw) for each in crystal.burgers if not each.partial]
-    warnings.warn(
+    report_doubt(
         f"The slip systems of {crystal.name} are not known, so its Burgers vectors are assumed to "
         f"be the shortest translations: {', '.join(labels)}. A line with another vector gets a "
         "wrong one. Give your own by dataclasses.replace(crystal(...), burgers=[BurgersFamily("
         "kind, uvw, planes)]), with both names from hyperspy_stereo.crystal.structure.",
         CalibrationWarning,
-        stacklevel=4,
     )
 
 

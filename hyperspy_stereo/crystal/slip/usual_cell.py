@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 
 from hyperspy_stereo.crystal.indices import plane_label
@@ -14,7 +12,8 @@ from hyperspy_stereo.crystal.slip.structure_types import (
     vectors_of_structure_type,
 )
 from hyperspy_stereo.crystal.structure import PRESETS, Crystal
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 EXAMPLES = ((2, 0, 0), (0, 0, 2), (2, 2, 0))  # reflections that any centring allows
 METRIC_TOLERANCE = 0.005  # of the largest squared edge; c and a of L1_0 may differ by only 1 %
@@ -36,14 +35,13 @@ def warn_of_unusual_cell(crystal: Crystal) -> None:
         f"{plane_label(hkl, False)} is {plane_label(np.rint(hkl @ to_usual).astype(int), False)}"
         for hkl in EXAMPLES
     ]
-    warnings.warn(
+    report_doubt(
         f"{crystal.name} has a cell of {_edges(crystal.direct)}, but this structure is usually "
         f"indexed in a cell of {_edges(usual_axes)}. All indices in the acquisition parameters, in "
         "the result and of a load refer to the first cell, in which the usual "
         f"{', '.join(examples)}. If your indices are the usual ones, give a crystal with the usual "
         "cell.",
         CalibrationWarning,
-        stacklevel=4,
     )
 
 

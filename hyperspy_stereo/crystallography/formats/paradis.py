@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections import defaultdict
 from itertools import islice, pairwise
 from textwrap import wrap
@@ -28,8 +27,9 @@ from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -153,18 +153,17 @@ def _report_movement(network: LineSet, distances: np.ndarray) -> str:
     )
     if distances.max() > fitted_pixel_size(network):
         message = f"{movement} A .ca or .vtp file keeps the lines as they were measured."
-        warnings.warn(message, RecordedWarning, stacklevel=5)
+        report_doubt(message, RecordedWarning)
     return movement
 
 
 def _warn_of_unknown(network: LineSet, is_unknown: np.ndarray) -> None:
     if count := len(np.unique(network.line_index[is_unknown])):
         unknown = "unknown or has an open sign" if lines_with_open_sign(network) else "unknown"
-        warnings.warn(
+        report_doubt(
             f"{count} of {network.n_lines} lines are left out, wholly or in part: their Burgers "
             f"vector is {unknown}, which a .data file cannot say. A .ca or .vtp file keeps them.",
             RecordedWarning,
-            stacklevel=6,
         )
 
 

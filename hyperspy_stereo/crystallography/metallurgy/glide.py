@@ -6,7 +6,6 @@ unknown angle, which is known the better, the further a line extends across b.
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
@@ -20,7 +19,8 @@ from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystallography.metallurgy.dislocations import Dislocation
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -164,12 +164,11 @@ def assume_planes(frame: CrystalFrame, burgers: np.ndarray) -> CrystalFrame:
 def warn_of_unknown_planes(frame: CrystalFrame) -> None:
     """Warn the caller of a table if its crystal has no slip planes."""
     if not frame.slip_planes:
-        warnings.warn(
+        report_doubt(
             "The glide planes of this crystal are not known, so that no line is judged to glide, "
             "and no junction is named by its planes. Files of simulations have glide planes only "
             "if they are f.c.c. or b.c.c.; for a crystal of your own, give them to BurgersFamily.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -29,8 +28,9 @@ from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 MAX_MISORIENTATION_DEG = 5.0  # between two areas of one grain
 COLUMNS = ("burgers", "plane", "lines", "length", "fraction", "density", "density_error")
@@ -157,13 +157,12 @@ def _warn_of_chosen_indices(network: LineSet) -> None:
     if is_typed or (is_typed is None and record.indexed_by == "notes"):
         return
     first = next(index for index, g in enumerate(record.g) if g)
-    warnings.warn(
+    report_doubt(
         "The Schmid factors hold only if the load is given in the indices that the package has "
         f"chosen among equivalent ones: {name_recording(network, first)} has g = "
         f"{record.g[first]} near the zone axis {record.zone_axis[first]}. That choice "
         "depends on the order of the files. To use your own indices, give two different g.",
         CalibrationWarning,
-        stacklevel=5,
     )
 
 

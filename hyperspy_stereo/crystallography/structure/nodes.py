@@ -21,7 +21,7 @@ from hyperspy_stereo.lines.record.attached_ends import attached_ends
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.records.provenance import is_from_light_field
+from hyperspy_stereo.runtime.provenance import is_from_light_field
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet

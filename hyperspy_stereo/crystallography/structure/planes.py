@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 
 import numpy as np
@@ -21,7 +20,8 @@ from hyperspy_stereo.image.boundary_bands import BoundaryBand
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 COLUMNS = (
     *("x", "y", "z", "normal_x", "normal_y", "normal_z", "normal_error", "inclination"),
@@ -91,12 +91,11 @@ def find_planes(network: LineSet) -> list[Plane]:
         else:
             n_unresolved += 1
     if n_unresolved:
-        warnings.warn(
+        report_doubt(
             f"{n_unresolved} of {n_unresolved + len(planes)} boundaries show no measurable "
             "parallax and are left out: they are seen edge-on, or run along the direction of "
             "the parallax. Record a pair with another tilt, or another reflection.",
             ImageQualityWarning,
-            stacklevel=4,
         )
     return planes
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from itertools import combinations
 
@@ -13,8 +12,8 @@ from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.strong_reflections import shared_zone_axis, strong_reflections
 from hyperspy_stereo.crystal.symmetry import dot
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MAX_NAMED_PAIRS = 4
 
@@ -57,4 +56,4 @@ def warn_of_one_zone(foils: Sequence[FoilOrientation]) -> None:
             f"Add the reflection {plane_label(nearest, material.hexagonal)}, whose band is "
             f"{tilts[nearest]:.0f}° from the first recording."
         )
-    warnings.warn(Doubt.ONE_ZONE.flag(" ".join(sentences)), ImageQualityWarning, stacklevel=3)
+    report_doubt(" ".join(sentences), ImageQualityWarning, DoubtCode.ONE_ZONE)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -22,7 +21,8 @@ from hyperspy_stereo.engines.joint_fit.registration import (
     register_near,
 )
 from hyperspy_stereo.lines.line_set import LineSet
-from hyperspy_stereo.records.warning_classes import AlignmentWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 
 MAX_SPARSE_LINES = 3  # so few fit some lines of another network by chance
 MAX_SHIFT_SIGMA = 1.0  # lateral tolerances; a shift that is less certain gets a warning
@@ -87,13 +87,12 @@ def registered(
         nominal = [foils[0].matrix @ foils[number].matrix.T for number in numbers]
         poses, sigmas = adjust_poses(views, poses, nominal, origin.rotation_sigma)
         if sigmas.max() > MAX_SHIFT_SIGMA * lateral:
-            warnings.warn(
+            report_doubt(
                 f"{placing.name(numbers[sigmas.argmax()])} shares only few or parallel lines with "
                 f"the others, so that its position is uncertain by {sigmas.max():.2g} "
                 f"{networks[0].units}. A further reflection or a larger field of view would fix "
                 "it.",
                 AlignmentWarning,
-                stacklevel=3,
             )
     return [
         Reflection(number, networks[number], foils[number], placing.curves[number], pose)
@@ -210,7 +209,7 @@ class _Placing:
         return False
 
     def _warn(self, message: str) -> None:
-        warnings.warn(message, AlignmentWarning, stacklevel=5)
+        report_doubt(message, AlignmentWarning)
 
 
 def _figures(registration: Registration) -> str:

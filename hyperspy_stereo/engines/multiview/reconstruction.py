@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -29,8 +28,9 @@ from hyperspy_stereo.engines.multiview.views.detecting import (
     whole_box,
 )
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 STAGES = ("Detecting the lines", "Registering the images", "Tracing the lines")
 MAX_TRACED_VIEWS = 12  # further views only adjust the lines
@@ -210,12 +210,11 @@ def check_placement(placement: Placement | None, names: list[str], needs_first: 
     missing = np.setdiff1d(np.arange(len(names)), placement.views)
     warn_of_placement(names, missing, placement.views, placement.notes_of)
     if linked := ", ".join(names[index] for index in placement.linked):
-        warnings.warn(
+        report_doubt(
             f"{linked}: registered by texture, edges or marked points, as few lines of the other "
             "images fit. That is right if most lines vanish there. If plot_scans() shows them "
             "beside their contrast instead, check holder_angles.",
             CalibrationWarning,
-            stacklevel=4,
         )
     return placement
 
@@ -238,7 +237,7 @@ def warn_of_placement(
                 "the order of the files, and that of their acquisition parameters."
             )
     for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        report_doubt(message, CalibrationWarning)
 
 
 def describe_geometry(

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
@@ -12,7 +10,8 @@ from hyperspy_stereo.lines.detection.enlarging import resample_lines
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised, scale_shape
 from hyperspy_stereo.lines.detection.scale import reduce_image
 from hyperspy_stereo.neural.tiles import in_tiles, resized
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 ENLARGEMENT = 1.5  # over the scale of the detector
 MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
@@ -29,12 +28,11 @@ def measure_likeness(image: np.ndarray, is_valid: np.ndarray, detector: Detector
     appearance = detector.network.appearance(normalised(prepared))
     likeness = Adaptation.from_info(detector.info).likeness(appearance)
     if likeness < MIN_LIKENESS:
-        warnings.warn(
+        report_doubt(
             f"The image is unlike those that {detector.info['name']!r} was adapted to, so the "
             "starting weights decide. To change that, give adapt() such an image too, among the "
             "labels or as unlabelled=.",
             ImageQualityWarning,
-            stacklevel=4,
         )
     return likeness
 

@@ -18,7 +18,8 @@ from hyperspy_stereo.lines.fit.azimuth import find_azimuth
 from hyperspy_stereo.lines.fit.refine import refine_lines
 from hyperspy_stereo.lines.fit.strips import flat_views
 from hyperspy_stereo.lines.fit.view_errors import find_view_errors
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.scan.rectified import inside_scan
 
@@ -114,15 +115,15 @@ def refine_network(
         show_progressbar=show_progressbar,
         only=only,
     )
-    log, refined = WarningLog(), None
-    with skip_if_solver_fails("fit the depths to the views"):
+    refined = None
+    with watch_doubts() as doubts, skip_if_solver_fails("fit the depths to the views"):
         refined = fit()
         if len(theta) > 2 and only is None:  # two views cannot separate their errors from depth
             errors = find_azimuth(refined, flat, theta, find_view_errors(refined, flat, theta))
             clear = errors.applied or errors.azimuth_applied
             refined = fit(view_errors=errors) if clear else replace(refined, view_errors=errors)
     if refined is None:
-        return log.added_to(network.replaced(), "refine")
+        return add_doubts(network.replaced(), "refine", doubts)
     found = np.concatenate([*refined.lines, np.zeros((0, 3))])
     found = np.column_stack([full_positions(found[:, :2], size), found[:, 2] * size])
     sigma = np.concatenate([*refined.sigma, np.zeros(0)]) * size
@@ -138,7 +139,7 @@ def refine_network(
         shape=shape,
         view_errors=None if refined.view_errors is None else refined.view_errors.enlarged(size),
     )
-    return log.added_to(fitted, "refine")
+    return add_doubts(fitted, "refine", doubts)
 
 
 def _binning(view: np.ndarray, xy: np.ndarray) -> int:

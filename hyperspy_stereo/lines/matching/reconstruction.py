@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -20,12 +19,9 @@ from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_exis
 from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
 from hyperspy_stereo.lines.matching.match import match_views
 from hyperspy_stereo.lines.record.source_images import SourceImages
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    AlignmentWarning,
-    CalibrationWarning,
-)
 from hyperspy_stereo.registration.foreshortening import foreshortening, stretched
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, CalibrationWarning
 
 MAX_FORESHORTENING_PX = 0.25
 # A line through a thicker foil would leave the range of disparities that is searched in views more
@@ -118,7 +114,7 @@ def _match(
             matches = with_existence(matches, level(lines), part.offsets, views.threshold)
     if len(views.lines) == 2:
         for reason in chance_warnings(matches, shape, disparity_range):
-            warnings.warn(Doubt.VIEWS_UNFIT.flag(reason), AlignmentWarning, stacklevel=4)
+            report_doubt(reason, AlignmentWarning, DoubtCode.VIEWS_UNFIT)
     matches = [with_doubtful_stretches(match, min_confidence) for match in matches]
     network = network_from_matches(LineSet, matches, part, None, min_confidence, min_length)
     return network.replaced(geometry="tilt") if uneven else network
@@ -157,14 +153,12 @@ def _warn_if_too_deep(network: LineSet, side_px: int) -> None:
     width = side_px * network.pixel_size
     span = np.ptp(np.percentile(network.points[:, 2], (5, 95))) if network.n_lines else 0.0
     if span > MAX_DEPTH_PER_WIDTH * width:
-        warnings.warn(
-            Doubt.VIEWS_UNFIT.flag(
-                f"The lines span {span:.3g} {network.units} of depth, {span / width:.0f} times the "
-                f"width of the images. The stereo angle is {stereo_angle(network.incidence):.2g} "
-                "degrees: check that stereo_angle was given in degrees and incidences in mrad."
-            ),
+        report_doubt(
+            f"The lines span {span:.3g} {network.units} of depth, {span / width:.0f} times the "
+            f"width of the images. The stereo angle is {stereo_angle(network.incidence):.2g} "
+            "degrees: check that stereo_angle was given in degrees and incidences in mrad.",
             CalibrationWarning,
-            stacklevel=4,
+            DoubtCode.VIEWS_UNFIT,
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -14,7 +13,8 @@ from hyperspy_stereo.lines.record.parts import Basis, hand_on_point_values, part
 from hyperspy_stereo.lines.record.point_values import UNKNOWN, find_sources
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -57,11 +57,10 @@ def merge_scan_columns(
     change_in_scan = tree.query(in_views[rows])[0]
     is_conflict = np.minimum(change_of_xy, change_in_scan) > tolerance
     if is_conflict.any():
-        warnings.warn(
+        report_doubt(
             f"In {is_conflict.sum()} rows of {file_name}, x and y were changed otherwise than "
             "scan_x and scan_y. x and y are used: change only one pair of these columns.",
             RecordedWarning,
-            stacklevel=5,
         )
     moved = rows[~is_conflict & (change_of_xy < change_in_scan)]
     points = points.copy()
@@ -72,11 +71,10 @@ def merge_scan_columns(
 def warn_of_edited_vectors(network: LineSet, listed: np.ndarray, file_name: str) -> None:
     """Warn if the vectors (N, 3) that a table lists are not those of its network."""
     if (np.abs(listed - np.nan_to_num(vectors_up_to_sign(network))) > MAX_INDEX_ROUNDING).any():
-        warnings.warn(
+        report_doubt(
             f"Changes to b_u, b_v and b_w of {file_name} are not read. Set a Burgers vector by "
             "network.inspect(images).set_vector().",
             RecordedWarning,
-            stacklevel=5,
         )
 
 
@@ -102,18 +100,16 @@ def apply_edited_rows(saved: AnyLines, rows: dict[str, np.ndarray], file_name: s
 
     new_lines = np.unique(edited.line_index[sources == UNKNOWN])
     if len(new_lines) and any(part.basis is Basis.POINTS for part, _ in parts_of(saved)):
-        warnings.warn(
+        report_doubt(
             f"Line {', '.join(map(str, new_lines))} of {file_name} was added, moved, reversed or "
             "joined in the table, and has no Burgers vector. The other lines keep theirs.",
             RecordedWarning,
-            stacklevel=4,
         )
     if saved.fit is not None:
-        warnings.warn(
+        report_doubt(
             f"{file_name} was edited: the fit, which belongs to the lines as they were saved, is "
             "left out.",
             RecordedWarning,
-            stacklevel=4,
         )
     return edited
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -18,8 +17,9 @@ from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.fit_state import fit_from_state, fit_state
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.record import Series
-from hyperspy_stereo.records.provenance import record_from_text
-from hyperspy_stereo.records.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import record_from_text
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
@@ -47,7 +47,7 @@ class Contents:
         """Return whether an array has a row for each point; warn if its `subject` is lost."""
         if name in self.arrays and len(self.arrays[name]) != len(self.arrays["line"]):
             message = f"Points were taken out of the file or added to it: {subject} left out."
-            warnings.warn(message, RecordedWarning, stacklevel=6)
+            report_doubt(message, RecordedWarning)
             return False
         return name in self.arrays
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.runtime.provenance import stereo_entry
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -10,18 +10,18 @@ from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 DOUBTS_OF_SIGNS = {
-    Doubt.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
-    Doubt.DEPTHS_MIRRORED: "the depths may be mirrored",
-    Doubt.FLIP_UNKNOWN: "the detector may be mirrored",
-    Doubt.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
-    Doubt.G_UNCHECKED: "the direction of g was not checked",
+    DoubtCode.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
+    DoubtCode.DEPTHS_MIRRORED: "the depths may be mirrored",
+    DoubtCode.FLIP_UNKNOWN: "the detector may be mirrored",
+    DoubtCode.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
+    DoubtCode.G_UNCHECKED: "the direction of g was not checked",
 }
 
 
@@ -80,7 +80,7 @@ def describe_open_signs(network: LineSet, treatment: str) -> list[str]:
 
 
 def _find_doubts(network: LineSet) -> list[str]:
-    flags = doubts_of(network)
+    flags = doubt_codes_of(network)
     doubts = [meaning for doubt, meaning in DOUBTS_OF_SIGNS.items() if doubt in flags]
     agreement = None if network.series is None else network.series.agreement
     if agreement is not None and agreement.passed is False and agreement._of_single_scans.slope < 0:

@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.provenance import WithProvenance, stereo_entry
+from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.provenance import WithProvenance, stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 VOIDING_DOUBTS = {
-    Doubt.ROTATION_CONTRADICTED,
-    Doubt.TILT_CHECK_FAILED,
-    Doubt.VIEWS_UNFIT,
+    DoubtCode.ROTATION_CONTRADICTED,
+    DoubtCode.TILT_CHECK_FAILED,
+    DoubtCode.VIEWS_UNFIT,
 }
 # Two sigmas then cover nine in ten depths that are drawn at random within the foil.
 SIGMA_PER_THICKNESS = 0.35
@@ -27,7 +27,7 @@ def has_void_depths(result: WithProvenance) -> bool:
     doubts = VOIDING_DOUBTS
     # Matched lines are called flat because their sigma is large, so it needs no widening.
     if "estimated_recall" in stereo_entry(result, "Reconstruction", default={}):
-        doubts = doubts | {Doubt.NEARLY_FLAT}
+        doubts = doubts | {DoubtCode.NEARLY_FLAT}
     return any(stereo_entry(result, "doubts", doubt) for doubt in doubts)
 
 

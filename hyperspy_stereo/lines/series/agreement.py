@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 CHECK = "The check by tilting"  # begins a warning
 VERDICTS = {True: "passed", False: "FAILED", None: "undecided"}
@@ -198,11 +197,9 @@ def warn_if_failed(agreement: Agreement | None) -> None:
         cause = "The single scans give other depths: the lines may have moved between them"
     else:
         cause = "Lines are at wrong depths, or have moved between the scans"
-    warnings.warn(
-        Doubt.TILT_CHECK_FAILED.flag(
-            f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "
-            "before you use the result."
-        ),
+    report_doubt(
+        f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "
+        "before you use the result.",
         CalibrationWarning,
-        stacklevel=3,
+        DoubtCode.TILT_CHECK_FAILED,
     )

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
-from hyperspy_stereo.records.provenance import stereo_entry
+from hyperspy_stereo.runtime.provenance import stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 
 import numpy as np
 
 from hyperspy_stereo.lines.series.agreement import VERDICTS
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 CHECK = "The cross-validation"  # begins a warning
 MIN_IMAGES = 3  # two give the depths, and the third tests them
@@ -256,4 +255,4 @@ def warn_if_mispredicted(prediction: Prediction | None, names: Sequence[str]) ->
         "directions count clockwise, and that the holder's axis, angles and signs are right.",
         "Look at plot_agreement() before you use the result.",
     ]
-    warnings.warn(Doubt.VIEWS_UNFIT.flag(" ".join(sentences)), CalibrationWarning, stacklevel=3)
+    report_doubt(" ".join(sentences), CalibrationWarning, DoubtCode.VIEWS_UNFIT)

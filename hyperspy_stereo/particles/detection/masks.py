@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -12,7 +11,8 @@ from scipy import ndimage
 
 from hyperspy_stereo.particles.detection.ground import noise_level
 from hyperspy_stereo.particles.profile import CONTOUR_POINTS, Detections, ParticleShape
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 RING_PX = 6  # width of the surroundings from which a particle's background is taken
 RIM_PX = 2.5  # by which an outline may move to an edge
@@ -74,7 +74,7 @@ def _labels_of_binary(mask: NDArray[np.bool_]) -> NDArray[np.int64]:
 
 
 def _warn(fact: str) -> None:
-    warnings.warn(f"{fact}. Check the result with plot_particles().", ImageQualityWarning, 4)
+    report_doubt(f"{fact}. Check the result with plot_particles().", ImageQualityWarning)
 
 
 def snapped_to_edges(image: NDArray, labels: NDArray) -> NDArray:

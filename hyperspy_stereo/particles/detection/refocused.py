@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass, replace
 from itertools import product
 from typing import NamedTuple
@@ -32,8 +31,8 @@ from hyperspy_stereo.particles.profile import (
     profile_table,
     template,
 )
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 
 MIN_VIEWS = 3  # two views cannot tell a particle from the crossing of two others
 MIN_RADIUS_PX = 1.1
@@ -226,18 +225,16 @@ def _size_and_sign(
     is_rival = evidence > MAX_RIVAL_EVIDENCE * evidence.max()
     chosen = f"{'bright' if signs[side] > 0 else 'dark'} ones of about {2 * radii[size]:.1f} px"
     if is_rival.any(axis=0).sum() > 1:
-        warnings.warn(
+        report_doubt(
             f"The views show both bright and dark spots; {chosen} are taken for the particles. "
             'Choose by detect_particles(polarity="bright") or polarity="dark".',
             ImageQualityWarning,
-            stacklevel=6,
         )
     elif (is_rival[:, side] & (np.abs(np.arange(len(radii)) - size) > 2)).any():
-        warnings.warn(
+        report_doubt(
             f"The views show spots of very different sizes; {chosen} are taken for the particles. "
             "Choose by detect_particles(diameter=...).",
             ImageQualityWarning,
-            stacklevel=6,
         )
     return float(radii[size]), signs[side]
 
@@ -461,13 +458,11 @@ def _check_directions(views: Views, radius: float) -> None:
         spots = find_spots(trial, detail, noise, radius, threshold)
         evidence.append(np.sum(np.maximum(spots[:, 3], 0) ** 2))
     if max(evidence) > MAX_FOCUS_GAIN * evidence[0] + 3 * threshold**2:
-        warnings.warn(
-            Doubt.VIEWS_UNFIT.flag(
-                "The particles do not fit the directions of the views: rotated or mirrored ones "
-                "bring them into better focus. Particles are missed and depths are wrong: see "
-                "azimuths=... of StereoPair.from_segments(), set_incidence(), or "
-                "calibrate_rotation() of a scan."
-            ),
+        report_doubt(
+            "The particles do not fit the directions of the views: rotated or mirrored ones "
+            "bring them into better focus. Particles are missed and depths are wrong: see "
+            "azimuths=... of StereoPair.from_segments(), set_incidence(), or "
+            "calibrate_rotation() of a scan.",
             CalibrationWarning,
-            stacklevel=6,
+            DoubtCode.VIEWS_UNFIT,
         )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 
 import numpy as np
@@ -18,9 +17,8 @@ from hyperspy_stereo.particles.detection import ground, texture
 from hyperspy_stereo.particles.detection.spots import peaks, strongest
 from hyperspy_stereo.particles.fit import Cameras, Prior, fit_particles, one_view, own_sigma
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, matched_filter, profile_table
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 Image = NDArray[np.float32]
 TEXTURED = 1.3  # excess over white noise from which a background counts as textured
@@ -118,13 +116,12 @@ def find_shape(
         again, still = _shape_of(middle, clean, sizes, in_spots, signs)
         if again is not None and not still:
             return again
-    warnings.warn(
+    report_doubt(
         f"No spot looks like a single particle of {2 * found.radius:.3g} px, the size found from "
         "the image. If all particles touch, or the background varies much, give their size: "
         "detect_particles(diameter=...). If they are not round, find them by their outlines: "
         'detect_particles(method="outlines").',
         ImageQualityWarning,
-        stacklevel=2,
     )
     return found
 

@@ -42,7 +42,7 @@ from hyperspy_stereo.plotting.report.match import (
 )
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
-from hyperspy_stereo.records.summaries import describe_explained
+from hyperspy_stereo.runtime.summaries import describe_explained
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.contrast_match import Match

@@ -10,8 +10,8 @@ from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.summaries import html_table
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.summaries import html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

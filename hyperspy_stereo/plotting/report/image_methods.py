@@ -25,7 +25,7 @@ from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometr
 from hyperspy_stereo.lines.series.unplaced import name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.summary import were_junctions_sought
-from hyperspy_stereo.records.summaries import format_explained
+from hyperspy_stereo.runtime.summaries import format_explained
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

@@ -12,7 +12,7 @@ import pandas as pd
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.records.summaries import is_judged
+from hyperspy_stereo.runtime.summaries import is_judged
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

@@ -22,10 +22,10 @@ from hyperspy_stereo.plotting.report.series_methods import (
     describe_decisions,
     describe_series,
 )
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.provenance import is_from_light_field
-from hyperspy_stereo.records.summaries import describe_explained
-from hyperspy_stereo.records.warning_classes import doubts_in_record
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_in_record
+from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.provenance import is_from_light_field
+from hyperspy_stereo.runtime.summaries import describe_explained
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -154,7 +154,7 @@ def _assumptions(stereo: dict[str, Any]) -> list[str]:
     """Return sentences on the two things that decide the signs of depths and of vectors."""
     sentences = []
     if defocus := stereo.get("defocus"):
-        is_guessed = Doubt.FOCUS_SIDE_UNKNOWN in doubts_in_record(stereo)
+        is_guessed = DoubtCode.FOCUS_SIDE_UNKNOWN in doubt_codes_in_record(stereo)
         sentences.append(
             f"The specimen was taken to lie {'beyond' if defocus > 0 else 'before'} the focus"
             + (

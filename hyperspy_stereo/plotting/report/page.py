@@ -44,8 +44,8 @@ from hyperspy_stereo.plotting.report.findings import (
 )
 from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
-from hyperspy_stereo.records.summaries import html_table
 from hyperspy_stereo.runtime.progress import running_clock
+from hyperspy_stereo.runtime.summaries import html_table
 
 MAX_ROWS = 500
 MAX_UNSCROLLED_ROWS = 60

@@ -11,7 +11,7 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
 from hyperspy_stereo.lines.series.verdicts import overruled
-from hyperspy_stereo.records.summaries import format_explained
+from hyperspy_stereo.runtime.summaries import format_explained
 
 
 def describe_series(series: SeriesMetadata) -> list[str]:

@@ -13,7 +13,7 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.plotting.report.page import FOLDED, PAGE, STYLE, _flattened, _numbered, _table
-from hyperspy_stereo.records.summaries import html_table
+from hyperspy_stereo.runtime.summaries import html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines

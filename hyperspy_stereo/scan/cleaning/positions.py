@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import scan_faults
 from hyperspy_stereo.scan.cleaning.current import dose
 from hyperspy_stereo.scan.cleaning.current.hum import find_hum
@@ -17,7 +17,6 @@ from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames
 
 SCATTERING_RADIUS = 1.1  # disc radii
 SWITCH_OFF = "calibrate_disc(clean=False) leaves the data as they are."
-STACKLEVEL = 4  # of the caller of `calibrate_disc`, from a function that `clean_scan` calls
 
 
 def with_scan_faults(
@@ -41,7 +40,7 @@ def with_scan_faults(
     cleaning = replace(cleaning, bright_field=bright_field, dose=np.ones_like(bright_field))
     lost = lost_frames(bright_field[None])
     if lost[0].all() or lost[-1].all():  # the scan was cut short; others are noticed in the views
-        warnings.warn(describe_lost_frames(lost), ImageQualityWarning, stacklevel=STACKLEVEL)
+        report_doubt(describe_lost_frames(lost), ImageQualityWarning)
     if min(bright_field.shape) < scan_faults.MIN_SIDE or not np.median(bright_field) > 0:
         return cleaning
 
@@ -56,7 +55,7 @@ def with_scan_faults(
     if streaks := dose.streak_contrast(even_bright_field):
         notes.append(f"Streaks of {streaks:.1%} remain along the rows.")
         advice = "The current may jump within rows, and lines along x may be false; flash the tip."
-        warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
+        report_doubt(f"{notes[-1]} {advice}", ImageQualityWarning)
     if scattered is not None:
         scattered = cleaning.corrected(scattered)
     vacuum = scan_faults.find_vacuum(even_bright_field, scattered)
@@ -78,11 +77,10 @@ def _dose_by_hum(
         notes.append(f"The dose swings {swing}, like mains hum in the current; it is divided out.")
         return hum.dose.astype(np.float32)
     notes.append(f"The whole disc swings {swing}, which is left as it is.")
-    warnings.warn(
+    report_doubt(
         f"{notes[-1]} It may be a regular specimen, or mains hum in the current, which hides "
         "lines. Electrons beyond the disc would tell: record with a shorter camera length.",
         ImageQualityWarning,
-        stacklevel=STACKLEVEL + 1,
     )
     return steady
 
@@ -94,7 +92,7 @@ def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
     if n_jumps:
         thumbnails = thumbnails / within_rows[..., None]
         notes.append(f"The current jumps within rows, {n_jumps} times; it is divided out.")
-        warnings.warn(f"{notes[-1]} {SWITCH_OFF}", ImageQualityWarning, stacklevel=STACKLEVEL + 1)
+        report_doubt(f"{notes[-1]} {SWITCH_OFF}", ImageQualityWarning)
     by_row = dose.row_dose(thumbnails, is_unsteady=n_jumps > 0)[:, None].astype(np.float32)
     if (by_row != 1).any():
         notes.append(f"The dose changes from row to row by {by_row.std():.1%}; it is divided out.")
@@ -125,7 +123,7 @@ def _with_order(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Clea
         advice = f"Load it with hyperspy_stereo.load(..., navigation_shape={shape})."
     else:
         return cleaning
-    warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL + 1)
+    report_doubt(f"{notes[-1]} {advice}", CalibrationWarning)
     return cleaning
 
 
@@ -146,7 +144,7 @@ def _without_stray_frames(cleaning: Cleaning, views: np.ndarray, notes: list[str
         "and copy their neighbours."
     )
     advice = f"Crop them by s.inav[{_sound_range(columns)}, {_sound_range(rows)}]."
-    warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL + 1)
+    report_doubt(f"{notes[-1]} {advice}", ImageQualityWarning)
     is_stray = cleaning.in_order(columns | rows[:, None])
     assert cleaning.dose is not None  # that of the rows is known
     return replace(cleaning, dose=np.where(is_stray, np.float32(np.nan), cleaning.dose))
@@ -173,10 +171,9 @@ def _with_dose_by_position(
         return cleaning
     notes.append(f"The dose changes between positions by {flicker.std():.1%}; it is divided out.")
     if is_current is None:
-        warnings.warn(
+        report_doubt(
             f"{notes[-1]} A rough specimen would look the same, as too few electrons beyond the "
             f"disc were recorded to tell it from a flickering current. {SWITCH_OFF}",
             ImageQualityWarning,
-            stacklevel=STACKLEVEL + 1,
         )
     return replace(cleaning, dose=cleaning.dose * cleaning.in_order(flicker))

@@ -2,27 +2,24 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
-from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, with_scan_faults
+from hyperspy_stereo.scan.cleaning.positions import with_scan_faults
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes
 from hyperspy_stereo.scan.cleaning.scan_faults import is_serpentine
 from hyperspy_stereo.scan.cleaning.survey import Survey, sample_of, spike_ceiling, survey_scan
 from hyperspy_stereo.scan.cleaning.validity import discs_agree
-from hyperspy_stereo.scan.dead_pixels import (
-    find_dead_pixels,
-    listed,
-)
+from hyperspy_stereo.scan.dead_pixels import find_dead_pixels, listed
 from hyperspy_stereo.scan.descan import ScanParts, mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
 from hyperspy_stereo.scan.fringes.finding import find_fringes, warn_of_fringes
@@ -153,7 +150,7 @@ def _check_order_of_axes(survey: Survey, mean: np.ndarray) -> None:
     if not _shows_disc(mean):
         raise ValueError(AXES_EXCHANGED.format("are"))
     if image_floor < min(pattern_floor, MAX_IMAGE_FLOOR):
-        warnings.warn(AXES_EXCHANGED.format("may be"), CalibrationWarning, stacklevel=STACKLEVEL)
+        report_doubt(AXES_EXCHANGED.format("may be"), CalibrationWarning)
 
 
 def _relative_floor(image: np.ndarray) -> float:
@@ -230,7 +227,7 @@ def _warn_of_saturation(survey: Survey, notes: list[str]) -> None:
             f"{clipped_at:g}, its full scale, and their contrast is lost."
         )
         advice = "Record with a shorter exposure, a lower current or a deeper counter."
-        warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
+        report_doubt(f"{notes[-1]} {advice}", ImageQualityWarning)
 
 
 def _n_always_above(survey: Survey) -> int:
@@ -253,10 +250,9 @@ def _note_bad_pixels(bad: np.ndarray, inside: np.ndarray, disc: Disc, notes: lis
     if n_bad := int(bad[inside].sum()):
         notes.append(f"Dead, stuck or hidden pixels in the disc are not used: {n_bad}.")
     if detector_faults.beyond_repair(bad, disc)[inside].mean() > MAX_HIDDEN_FRACTION:
-        warnings.warn(
+        report_doubt(
             f"{bad[inside].mean():.0%} of the disc is hidden by the shadow of a beam stop, a gap "
             "or dead pixels. The other views are used, and may miss lines. Retract the beam stop, "
             "or move the disc onto a clear part of the detector.",
             ImageQualityWarning,
-            stacklevel=STACKLEVEL,
         )

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.bands.in_pattern import find_bands
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii
-from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, SWITCH_OFF
+from hyperspy_stereo.scan.cleaning.positions import SWITCH_OFF
 from hyperspy_stereo.scan.cleaning.record import CleanScan, Fringes
 from hyperspy_stereo.scan.dead_pixels import lost_frames
 from hyperspy_stereo.scan.fringes.carrier import SLOW_SIGMA_PX, find_carrier
@@ -106,7 +106,7 @@ def warn_of_fringes(scan: CleanScan) -> str:
             "signs of g·b."
         )
     advice = "To avoid the fringes, record with more defocus: 100 nm or more from the foil."
-    warnings.warn(f"{note} {advice} {SWITCH_OFF}", ImageQualityWarning, stacklevel=STACKLEVEL)
+    report_doubt(f"{note} {advice} {SWITCH_OFF}", ImageQualityWarning)
     return note
 
 
@@ -135,12 +135,11 @@ def _recognise(tiles: np.ndarray, noise: np.ndarray, frames: DiscFrames) -> floa
     if evidence.proves_fringes:
         return evidence.slowness + SLOWNESS_TOLERANCE
     if evidence.is_wave:
-        warnings.warn(
+        report_doubt(
             "The scan shows regular stripes, which are taken for the specimen's and left as they "
             "are. If it has no wall or lamellae, they may be a moiré of the lattice, which "
             "changes entirely if you change the scan step by one per cent.",
             ImageQualityWarning,
-            stacklevel=STACKLEVEL + 2,
         )
     return None
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 from scipy.spatial import cKDTree
 
@@ -12,7 +10,8 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, verdicts_by_hand
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_SHIFT_PX = 3.0  # in a recording; about the width of the image of a line
@@ -48,11 +47,10 @@ def carry_verdicts(
         if dropped := np.flatnonzero(is_dropped & (by_hand[line] != NO_VERDICT)).tolist():
             by_hand[line, dropped] = NO_VERDICT
             names = ", ".join(name_recording(after, index) for index in dropped)
-            warnings.warn(
+            report_doubt(
                 f"Line {labels_of(after)[line]} loses the visibility that you set in {names}: "
                 f"{reason}. Judge it again, or call undo().",
                 ImageQualityWarning,
-                stacklevel=4,
             )
     return by_hand
 
@@ -64,11 +62,10 @@ def warn_of_lost_vectors(before: DislocationNetwork, change: Change) -> None:
         return
     lines_by_hand = before.line_index[choices_of(before.series) == Choice.HAND]
     for line in np.intersect1d(lines_by_hand, list(change.traces)):
-        warnings.warn(
+        report_doubt(
             f"Line {labels_of(before)[line]} loses the Burgers vector that you have set, because "
             "the line has changed. Set the vector again, or call undo().",
             ImageQualityWarning,
-            stacklevel=4,
         )
 
 

@@ -13,7 +13,7 @@ from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of, step_units
-from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series.reading.logbook.arguments import open_row
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
 from hyperspy_stereo.series.reconstructing import reconstruct_series
@@ -60,7 +60,7 @@ def register_again(
         NotesRow("", pixel=float(size) if is_calibrated else None, image_rotation=angle or None)
         for size, angle in zip(pixel_sizes, metadata.image_rotation, strict=True)
     ]
-    with defer_warnings():  # the series has given them
+    with collect_doubts():  # the series has given them
         calibrated = list(map(open_row, signals, rows))
     azimuths = series.azimuths + metadata.image_rotation
     of_images: dict[str, Any] = {

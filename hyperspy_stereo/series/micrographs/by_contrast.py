@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
@@ -35,8 +34,9 @@ from hyperspy_stereo.engines.multiview.visibility.twins import TWIN_WARNING
 from hyperspy_stereo.engines.refinement.image_model import ImageModel
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.solvers import is_solver_failure
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
     note_microscope,
@@ -94,11 +94,10 @@ def unexplained_if_solver_fails() -> Iterator[None]:
 
 def warn_of_kept_geometry(reason: str) -> None:
     """Say that a fit was begun in vain, with a clause that says why."""
-    warnings.warn(
+    report_doubt(
         f"The contrast is not fitted, because {reason}. The lines come from their parallax, and "
         "their Burgers vectors from the invisibility criterion.",
         ImageQualityWarning,
-        stacklevel=3,
     )
 
 
@@ -107,11 +106,10 @@ def warn_of_unfitted(area: Area, names: Sequence[str], has_g: Sequence[bool]) ->
     missing = np.setdiff1d(np.flatnonzero(has_g), area.indices)
     warn_of_placement(names, missing, area.indices, area.notes_of)
     for index in np.flatnonzero(np.logical_not(has_g)).tolist():
-        warnings.warn(
+        report_doubt(
             f"{names[index]} has no g, and is left out of the fit of the contrast. With "
             "refine=False it helps to trace the lines.",
             ImageQualityWarning,
-            stacklevel=3,
         )
 
 
@@ -125,7 +123,7 @@ def finish_fit(
     warn_of_foreign_lines(network)
     warn_of_one_zone([scan.vectors.orientation for scan in fit.state.scans])
     if fit.area.orientations.open_rivals:
-        warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=2)
+        report_doubt(TWIN_WARNING, CalibrationWarning)
     return network
 
 
@@ -193,13 +191,12 @@ def _deviation_mrad(scan: PlacedScan) -> float:
 
 def _warn_of_doubts(fit: ImageFit, record: SeriesMetadata) -> None:
     if not fit.has_face.any():
-        warnings.warn(
+        report_doubt(
             "The surfaces of the foil show no texture, so that only the lines give the shifts and "
             "the thickness. Depths and density are less certain, and the lines get sets of Burgers "
             "vectors. A higher dose may show the texture, and a measured foil_thickness corrects "
             "the density.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     explained, doubts = mean_explained(fit.state), []
     if explained < MIN_EXPLAINED:
@@ -209,10 +206,9 @@ def _warn_of_doubts(fit: ImageFit, record: SeriesMetadata) -> None:
     if record.confirmation is not None and record.confirmation < MIN_CONFIRMATION:
         doubts.append(f"only {record.confirmation:.0%} of its length shows in three images")
     if doubts:
-        warnings.warn(
+        report_doubt(
             f"Much of the network may be missing or at a wrong depth: {', and '.join(doubts)}. "
             "Compare it with the images in plot_scans(). Six images under three strong two-beam "
             "conditions, each a little beyond its Bragg condition, give the best result.",
             ImageQualityWarning,
-            stacklevel=3,
         )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import operator
-import warnings
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -29,8 +28,9 @@ from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import warn_of_threading_lines
 from hyperspy_stereo.engines.multiview.visibility.twins import TWIN_WARNING, choose_twin
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from hyperspy_stereo.series.micrographs.record import (
     describe_reflections,
@@ -114,13 +114,12 @@ def finish_geometry(
 
 def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
     if geometry.coverage < MIN_COVERAGE:
-        warnings.warn(
+        report_doubt(
             f"Much of the network may be missing: it contains only {geometry.coverage:.0%} of the "
             "lines that the images show. Compare it with the images in plot_scans(). A line gets "
             "a depth only if two images show it, with a parallax across the line; "
             "lines_without_depth=True includes the others.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     if orientations.n_reflections < 2:
         message = (
@@ -129,8 +128,8 @@ def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
         )
         if orientations.n_reflections == 1:
             message += " Directions and planes assume that the zone axis is at the middle tilt."
-        warnings.warn(message, ImageQualityWarning, stacklevel=3)
+        report_doubt(message, ImageQualityWarning)
         return
     warn_of_one_zone([foil for foil in orientations.foils if foil is not None])
     if orientations.open_rivals:
-        warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=3)
+        report_doubt(TWIN_WARNING, CalibrationWarning)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import compress
@@ -36,13 +35,11 @@ from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.lines.series.verdicts import (
-    group_reflections,
-    read_visibility,
-)
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.lines.series.verdicts import group_reflections, read_visibility
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.micrographs.record import note_microscope, select_images
 from hyperspy_stereo.series.micrographs.surveying import (
     end_at_boundary,
@@ -131,12 +128,11 @@ def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) 
             "on which all plausible readings agree"
         )
     network.series = replace(series, probability=probability)
-    warnings.warn(
+    report_doubt(
         f"{opening}: {objection.cause}. Without tilts, each g must have the order and the signs "
         "of its indices as in one indexed pattern, such as 002, 1-11 and 2-20, and not those of "
         "its family. Give the arrows as g_azimuth to have their angles checked.",
         CalibrationWarning,
-        stacklevel=4,
     )
 
 
@@ -201,12 +197,11 @@ def _advise_tilt(geometry: Geometry, reflections: Sequence[str]) -> str:
 
 def _warn_of_small_tilts(notes: Notes) -> None:
     if notes.holder_angles.any():
-        warnings.warn(
+        report_doubt(
             f"The lines get no depths: by their holder angles, the images are at most "
             f"{notes.stereo_angles.max():.1f}° apart, and depths need {MIN_STEREO_ANGLE_DEG:.0f}° "
             "or more. Check that holder_angles are in degrees.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 
@@ -225,4 +220,4 @@ def _warn_of_hidden_vectors(g: np.ndarray, candidates: np.ndarray, frame: Crysta
         )
     else:
         return
-    warnings.warn(message, ImageQualityWarning, stacklevel=4)
+    report_doubt(message, ImageQualityWarning)

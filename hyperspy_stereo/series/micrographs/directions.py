@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
@@ -29,7 +28,8 @@ from hyperspy_stereo.engines.multiview.posing.axis import (
 )
 from hyperspy_stereo.engines.multiview.reconstruction import DetectedViews
 from hyperspy_stereo.engines.multiview.recorded import ImageSet
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.remarks import Remarks
 
 MAX_ROTATION_SIGMAS = 2.5  # of the two axes, within which a typed rotation is kept
@@ -120,7 +120,7 @@ class Directions:
         if self.open_questions:
             messages.append(" ".join([*self.open_questions, UNAFFECTED]))
         for message in messages:
-            warnings.warn(message, CalibrationWarning, stacklevel=3)
+            report_doubt(message, CalibrationWarning)
 
 
 @dataclass(frozen=True)
@@ -205,7 +205,7 @@ class DirectionFinder:
             orientations = orient_images(notes, self.crystal, energy, knows_sense)
         if source != "given":
             notes = replace(notes, holder_axis=orientations.holder_axis)
-        remarks = tuple(text for text, _ in held_back.messages)
+        remarks = tuple(doubt.text for doubt in held_back.doubts)
         return Directions(notes, orientations, source, knows_sense, remarks=remarks)
 
     def _find_without_axis(self) -> Directions:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -29,10 +28,10 @@ from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.neural import dinov2
 from hyperspy_stereo.neural.device import checked_device
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, report_doubts
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.micrographs import by_contrast, by_geometry, by_overlay
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
@@ -129,7 +128,7 @@ def _warn_of_other_frame(network: DislocationNetwork, first_given: str) -> None:
         message = (
             f"The result is in the frame of {first_placed}, as the first image is not registered."
         )
-        warnings.warn(message, CalibrationWarning, stacklevel=3)
+        report_doubt(message, CalibrationWarning)
 
 
 def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
@@ -148,7 +147,7 @@ def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Cry
             "The result does not keep all the indices that you gave: to fit one crystal, g is "
             f"{', '.join(changes)}. Give a load or a direction in these indices."
         )
-        warnings.warn(Doubt.NEW_INDICES.flag(message), CalibrationWarning, stacklevel=3)
+        report_doubt(message, CalibrationWarning, DoubtCode.NEW_INDICES)
 
 
 def _refuse_refining(obstacle: str) -> None:
@@ -191,8 +190,7 @@ class _Job:
         """Return the traced geometry, and give the warnings or the refusal that were held back."""
         if not isinstance(self.attempt.outcome, Geometry):
             raise self.attempt.outcome
-        for text, category in self.attempt.remarks.messages:
-            warnings.warn(text, category, stacklevel=3)
+        report_doubts(self.attempt.remarks.doubts)
         return self.attempt.outcome
 
     def keep_geometry(

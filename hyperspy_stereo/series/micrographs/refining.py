@@ -20,8 +20,8 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
-from hyperspy_stereo.records.doubts import reword
-from hyperspy_stereo.records.warning_classes import WarningLog, set_warnings, warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubts_of, records_doubts, set_doubts
+from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.runtime.units import METRES
@@ -44,6 +44,7 @@ OF_GEOMETRY = (
 )
 
 
+@records_doubts("refine")
 @one_blas_thread()
 def refine_region(
     network: DislocationNetwork,
@@ -54,7 +55,6 @@ def refine_region(
     device: str | None = None,
 ) -> DislocationNetwork:
     """See ``DislocationNetwork.refine_region``."""
-    log = WarningLog()
     posed = _checked_images(network)
     record = _record_of_region(network, roi, convergence_angle, collection_angle)
     by_lines = _cut_out(network, posed, record, roi)
@@ -63,7 +63,8 @@ def refine_region(
         measured = GivenThickness(*record["given_thickness_nm"])
     thickness = None if measured is None else measured.value
 
-    with stages(by_contrast.STAGES, "Refined", checks.wanted(show_progressbar)) as bar:
+    show = checks.wanted(show_progressbar)
+    with watch_doubts() as of_fit, stages(by_contrast.STAGES, "Refined", show) as bar:
         detections = detect_area(by_lines.area, device)
         try:
             with by_contrast.unexplained_if_solver_fails():
@@ -73,16 +74,16 @@ def refine_region(
                 refined = by_contrast.finish_fit(fit, record, _measure_depth(fit, network, posed))
         except fitting.UnexplainedError as error:
             by_contrast.warn_of_kept_geometry(str(error))
-            return log.added_to(_keep_lines_in(network, roi), "refine")
+            return _keep_lines_in(network, roi)
+        by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))
+        warn_if_mispredicted(series_of(refined).prediction, SeriesMetadata(refined).names)
+        if measured is not None:
+            measured.set_in(refined)
 
-    by_contrast.warn_of_unfitted(fit.area, record["names"], list(map(bool, record["g"])))
-    warn_if_mispredicted(series_of(refined).prediction, SeriesMetadata(refined).names)
-    if measured is not None:
-        measured.set_in(refined)
     refined.note(sources=network.provenance["Stereo"].get("sources", []))
-    earlier = [text for text in warnings_of(network) if text not in log.messages]
-    of_field = [reword(text, f"Of the whole field of view: {text}") for text in earlier]
-    set_warnings(refined, [*log.messages, *of_field])
+    earlier = [doubt for doubt in doubts_of(network) if doubt not in of_fit]
+    of_field = [replace(each, text=f"Of the whole field of view: {each.text}") for each in earlier]
+    set_doubts(refined, [*of_fit, *of_field])
     return refined
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -37,8 +36,9 @@ from hyperspy_stereo.lines.series.findings import (
 )
 from hyperspy_stereo.lines.series.partials import assign_roles, measure_working_pixel
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
@@ -74,11 +74,10 @@ def survey_specimen(
         classified = in_threads(partial(_classify_curves, device=device), geometry.views)
     result = survey(record.get("keeps_look_alikes", False), classified=classified)
     if geometry.lines and not (result.geometry.lines or result.rings):
-        warnings.warn(
+        report_doubt(
             "All traced lines look like curtains, fringes or particles. They are kept so that you "
             "can see them in plot_scans(), but they are probably no dislocations.",
             ImageQualityWarning,
-            stacklevel=4,
         )
         return survey(keeps_look_alikes=True)
     return result
@@ -134,4 +133,4 @@ def warn_of_findings(network: DislocationNetwork) -> None:
             "is no density. To choose the grain, and for its density, give its outline as roi."
         )
     for message in messages:
-        warnings.warn(message, ImageQualityWarning, stacklevel=4)
+        report_doubt(message, ImageQualityWarning)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.lines.series.names import prefix_refusals
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.settings.tags import MAX_ANGLE_MRAD, read_convergence_angle
 
@@ -65,20 +65,18 @@ def common_convergence_angle(
     if angle < MIN_CONVERGENCE_MRAD:
         return None
     if others and typed is None:
-        warnings.warn(
+        report_doubt(
             f"The files state different convergence angles: {_listed(stated, 'mrad')}. None is "
             "used, as the contrast fit needs one probe. If the files are wrong, give "
             "convergence_angle.",
             CalibrationWarning,
-            stacklevel=4,
         )
         return None
     if others:
-        warnings.warn(
+        report_doubt(
             f"convergence_angle={angle:g} mrad is used, but the files state "
             f"{_listed(others, 'mrad')}.",
             CalibrationWarning,
-            stacklevel=4,
         )
     return angle
 

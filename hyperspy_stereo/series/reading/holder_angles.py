@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from numbers import Real
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -11,7 +10,8 @@ import numpy as np
 
 from hyperspy_stereo.engines.multiview.notes.notes import one_per_image
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, read_stage, read_stages
 
 if TYPE_CHECKING:
@@ -105,9 +105,8 @@ def _warn_of_contradictions(given: np.ndarray, stated: np.ndarray, names: Sequen
         for index, axis in np.argwhere(differs)
     ]
     if contradictions:
-        warnings.warn(
+        report_doubt(
             f"The given holder_angles are used, but in the files {'; '.join(contradictions)}. "
             "Check the order of the images.",
             CalibrationWarning,
-            stacklevel=5,
         )

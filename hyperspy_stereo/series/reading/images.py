@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -19,9 +18,10 @@ from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.detection.area.valid_area import find_excluded_area
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.holder_angles import HolderAngles, complete_holder_angles
 from hyperspy_stereo.series.reading.indexed_patterns import index_for_images
@@ -182,13 +182,13 @@ def _complete_notes(
     holder = complete_holder_angles(signals, names, given.holder_angles)
     is_planar = _is_planar(names, crystal, holder, g)
     if is_planar and patterns is not None:
-        warnings.warn(UNUSED_PATTERNS, CalibrationWarning, stacklevel=4)
+        report_doubt(UNUSED_PATTERNS, CalibrationWarning)
         patterns = pattern_rotation = None
     has_patterns = patterns is not None
     if not is_planar:
         refuse_missing(signals, holder, g, given.g_azimuth, has_patterns)
         if holder.is_doubtful:
-            warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=4)
+            report_doubt(" ".join(holder.hints), CalibrationWarning)
     if has_patterns or g is not None:
         warn_of_unusual_cell(crystal)
     pattern_rotation = _checked_pattern_rotation(pattern_rotation, has_patterns)
@@ -303,12 +303,11 @@ def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float 
 def _warn_of_unused_arrows(names: Sequence[str], g_azimuth: Any) -> None:
     has_arrow = [each is not None for each in one_per_image(g_azimuth, "g_azimuth", len(names))]
     if any(has_arrow):
-        warnings.warn(
+        report_doubt(
             f"The g_azimuth of {list_images(names, has_arrow)} is not used, as the patterns give "
             "the directions of g, and pattern_rotation their sign. To use the given directions, "
             "leave the patterns out.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 

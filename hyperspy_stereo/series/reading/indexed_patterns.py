@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -31,7 +30,8 @@ from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet
 from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
 from hyperspy_stereo.series.reading.pattern_panels import list_panels
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
@@ -274,18 +274,17 @@ def _warn_of_other_spots(shown: PatternIndexing, used: PatternIndexing) -> None:
         if not np.isclose(shown.rows[index].step, used.rows[index].step, rtol=SAME_SPOT_TOLERANCE)
     ]
     if moved:
-        warnings.warn(
+        report_doubt(
             f"The imaging mode changes which spot is taken for g in {', '.join(moved)}, so the "
             "figure of index_patterns() marked another spot. Call index_patterns() again with "
             "mode=, and check its figure.",
             CalibrationWarning,
-            stacklevel=3,
         )
 
 
 def _warn_of_doubts(indexing: PatternIndexing) -> IndexedPatterns:
     for doubt in indexing.doubts:
-        warnings.warn(doubt, CalibrationWarning, stacklevel=3)
+        report_doubt(doubt, CalibrationWarning)
     return IndexedPatterns(indexing)
 
 
@@ -309,11 +308,10 @@ def _complete_angles(signals: list[Signal2D | None], typed: Any) -> np.ndarray:
             "for each pattern, or α alone for a single-tilt holder."
         )
     if without_beta:
-        warnings.warn(
+        report_doubt(
             f"The files state no β for {', '.join(without_beta)}, so it is taken as 0. Give "
             "holder_angles: (α, β) for each pattern, or α alone for a single-tilt holder.",
             CalibrationWarning,
-            stacklevel=3,
         )
     return np.nan_to_num(angles)
 

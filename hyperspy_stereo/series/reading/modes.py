@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -17,8 +16,9 @@ from hyperspy_stereo.lines.detection.polarity import (
     combine_polarities,
     find_polarity,
 )
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.steps.settings.modes import (
     CHOICES,
     expect_dark_lines,
@@ -95,12 +95,11 @@ def choose_modes(
 
     for doubt, names in doubts.items():
         subject = "all images" if len(names) == len(images) else ", ".join(names)
-        warnings.warn(
+        report_doubt(
             f"The mode of {subject} is taken to be {doubt}. If that is wrong, give the "
             f"right mode, once or for each image: {CHOICES}. The look of the lines is stated by "
             'polarity="dark" or "bright".',
             ImageQualityWarning,
-            stacklevel=4,
         )
     return chosen
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -17,7 +16,8 @@ from hyperspy_stereo.files.kinds import FileKind
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.series.names import prefix_refusals
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
 
 FILE_NAME = "points.json"
@@ -116,11 +116,10 @@ def _marks_in_file(path: Path, images: Sequence[RecordedImage]) -> dict[int, Mar
         if linked is not None and len(pair.marks.in_first) >= MIN_MARKS:
             marks[linked[0]] = linked[1]
             continue
-        warnings.warn(
+        report_doubt(
             f"The points of {' and '.join(pair.names)} in {path.name} are not used: it takes "
             f"{MIN_MARKS} in the first image of this series and in another. See mark_points().",
             CalibrationWarning,
-            stacklevel=5,
         )
     return marks
 

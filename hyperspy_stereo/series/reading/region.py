@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +10,9 @@ import numpy as np
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
 from hyperspy_stereo.lines.detection.scale import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import MAX_PIXEL_NM
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.pixels import image_axes
 from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi, roi_contains
 
@@ -71,13 +71,12 @@ def _warn_of_coarse_detection(signal: Signal2D, pixel_size: float, roi: Any) -> 
         sides *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
     binning = sides.max() / MAX_VIEW_SIDE_PX
     if binning > 1 and binning * pixel_size > MAX_HARMLESS_BINNED_NM:
-        warnings.warn(
+        report_doubt(
             f"The field of view spans {sides[0]:.0f} x {sides[1]:.0f} pixels, and is binned to "
             f"{MAX_VIEW_SIDE_PX} on a side to detect its lines, so that narrow lines may be lost. "
             "To keep them, choose a part of the first image with roi=hs.roi.RectangularROI(left, "
             "top, right, bottom).",
             ImageQualityWarning,
-            stacklevel=6,
         )
 
 
@@ -115,7 +114,7 @@ def warn_of_unusual_sizes(
         if is_meant.any()
     ]
     for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        report_doubt(message, CalibrationWarning)
     return messages
 
 

@@ -5,7 +5,6 @@ Makers differ in the sense in which they count the rotation, so the images have 
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -20,7 +19,8 @@ from skimage.transform import rescale
 from hyperspy_stereo.engines.multiview.preparing import bin_and_mask, binned
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.signals.steps.settings.tags import NOTED_IMAGE_ROTATION, read_scan_rotation
 from hyperspy_stereo.signals.steps.tilting.stage import read_number
@@ -68,7 +68,7 @@ def find_image_rotations(
             "These images are rotated back, with their arrows of g. A g_azimuth refers to its own "
             "image as it was recorded, and holder_axis to the first image."
         )
-    warnings.warn(message, CalibrationWarning, stacklevel=4)
+    report_doubt(message, CalibrationWarning)
     return (sense or 0) * rotations, [message]
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Sequence
 from numbers import Real
 from pathlib import PureWindowsPath
@@ -15,8 +14,9 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.lines.series.names import list_images
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import sources_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.cells import DOTTED, plain_text, read_indices
 
 MIN_RUN_TOGETHER = 100  # a number from which its digits are indices that lack their commas
@@ -93,12 +93,11 @@ def warn_of_contradicting_names(signals: Sequence[Any], notes: Notes, crystal: C
         return
     first = int(is_wrong.argmax())
     by_name, typed = (plane_label(hkl[first].tolist(), crystal.hexagonal) for hkl in (named, g))
-    warnings.warn(
+    report_doubt(
         f"The names of {list_images(notes.names, is_wrong)} state other reflections than g does: "
         f"{stems[first]} is named {by_name}, and has g = {typed}. The given g are used. Check "
         "their order against that of the images: a wildcard sorts the files by their names.",
         CalibrationWarning,
-        stacklevel=3,
     )
 
 

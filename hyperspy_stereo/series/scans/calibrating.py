@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -14,8 +13,9 @@ from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG, MAX_TWIST_DEG, Optio
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.joint_fit.camera import OwnCamera, Setup
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, withdraw_warnings
+from hyperspy_stereo.runtime.doubt_records import withdraw_doubts
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
@@ -96,9 +96,9 @@ def share_calibration(
         member.alone.restore()
         _write_camera(member.scan, setup, index)
     if len(members) > 1 and sigma <= UNCERTAIN and not setup.offsets.any():
-        remarks.withdraw(Doubt.ROTATION_UNCERTAIN)
+        remarks.withdraw(DoubtCode.ROTATION_UNCERTAIN)
         for member in members:
-            withdraw_warnings(member.scan, "calibrate_rotation", Doubt.ROTATION_UNCERTAIN)
+            withdraw_doubts(member.scan, "calibrate_rotation", DoubtCode.ROTATION_UNCERTAIN)
     return _share_crystal(members, rotations.tolist(), setup.flip, remarks)
 
 
@@ -143,7 +143,7 @@ def warn_of_setup(members: Sequence[Member], setup: Setup) -> None:
                 "true rotation by calibrate_rotation()."
             )
     for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        report_doubt(message, CalibrationWarning)
 
 
 def _share_crystal(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -12,7 +11,8 @@ import numpy as np
 
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG
 from hyperspy_stereo.crystal.strong_reflections import is_faint
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import MAX_OFF_BAND_DEG, band_reflection
 from hyperspy_stereo.scan.indexing.in_grain import Grain, index_as_one_grain
 from hyperspy_stereo.series.reading.holder_angles import complete_holder_angles
@@ -65,11 +65,10 @@ def with_band_of_lattice(member: Member) -> Member:
     azimuth = float(np.degrees(np.arctan2(normal[1], normal[0])) + 90) % 180
     if abs((azimuth - stereo.kikuchi_azimuth + 90) % 180 - 90) <= MAX_OFF_BAND_DEG:
         return member
-    warnings.warn(
+    report_doubt(
         f"The Kikuchi band was found at {stereo.kikuchi_azimuth:.0f}° on the detector, but the "
         f"indexed crystal has that of g at {azimuth:.0f}°, which is used.",
         CalibrationWarning,
-        stacklevel=2,
     )
     x, y = stereo.get_item("Disc.stretch", np.eye(2)) @ np.array([-normal[1], normal[0]])
     scan.calibrate_kikuchi(azimuth=float(np.degrees(np.arctan2(y, x))), show_progressbar=False)
@@ -80,10 +79,9 @@ def _warn_of_other_tilt(one: Member, other: Member, tilt: float) -> None:
     grain = Grain(1.0, one.solution.best.matrix[None], np.array([tilt]))
     material = one.solution.reflectors.crystal
     if tilt < MAX_TILT_DEG and not grain.admits(material, other.solution.best.matrix):
-        warnings.warn(
+        report_doubt(
             f"The holder's angles put {one.name} and {other.name} {tilt:.1f}° apart, which does "
             "not fit their patterns. The patterns are used: check the angles, and the order of "
             "the scans.",
             CalibrationWarning,
-            stacklevel=2,
         )

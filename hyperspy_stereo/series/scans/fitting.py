@@ -16,11 +16,11 @@ from hyperspy_stereo.engines.joint_fit.result.segments import MIN_VECTOR_PROBABI
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.runtime.progress import Stages, stages
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.request import OperatorNotes, Options, name_image_arguments
 from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
@@ -212,13 +212,13 @@ def _calibrated(
 
 def _judge_network(network: DislocationNetwork, remarks: Remarks) -> None:
     """Warn of a doubtful joint fit; a good one answers the doubts about its single scans."""
-    remarks.withdraw(Doubt.LINES_REFUTED)  # those lines are now merged and numbered anew
+    remarks.withdraw(DoubtCode.LINES_REFUTED)  # those lines are now merged and numbered anew
     with remarks.of():
         warn_if_failed(series_of(network).agreement)
         is_poor = warn_if_poor(network)
     if not is_poor:
-        remarks.withdraw(Doubt.POORLY_TRACED)
-        remarks.withdraw(Doubt.NEARLY_FLAT)
+        remarks.withdraw(DoubtCode.POORLY_TRACED)
+        remarks.withdraw(DoubtCode.NEARLY_FLAT)
 
 
 def _join(

@@ -39,8 +39,8 @@ from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.progress import counted, stages, watched_by
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.solvers import skip_if_solver_fails
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread
 from hyperspy_stereo.series.scans.scan_start import ScanStart, refine_start

@@ -16,7 +16,7 @@ from dask.callbacks import Callback
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.text import crystal_text
 from hyperspy_stereo.image.fingerprint import digest_of
-from hyperspy_stereo.records.warning_classes import defer_warnings
+from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts
 from hyperspy_stereo.runtime.progress import Stages, stages, watched_by
 from hyperspy_stereo.runtime.threads import counted_as, shared_threads, thread_count
 from hyperspy_stereo.scan.source_files import file_stamps
@@ -33,10 +33,10 @@ FINISHED = "_finished_series_steps"  # an attribute of a scan, until its series 
 
 
 class _Finished(NamedTuple):
-    """The result of a step, its warnings by their texts, and the scan as the step has left it."""
+    """The result of a step, its doubts, and the scan as the step has left it."""
 
     result: Any
-    warnings: dict[str, type[Warning]]
+    doubts: list[Doubt]
     snapshot: Snapshot
 
 
@@ -57,14 +57,14 @@ class Step:
             return finished[digest]
         try:
             with (
-                defer_warnings() as log,
+                collect_doubts() as doubts,
                 watched_by(lambda _, fraction: watch(WATCHED_FRACTION * fraction)),
                 stages([self.name], "", False),
             ):
                 result = self.function(self.scan, *self.arguments)
         except ValueError as refusal:
-            return _Finished(refusal, dict(log.categories), Snapshot(self.scan))
-        finished[digest] = _Finished(result, dict(log.categories), Snapshot(self.scan))
+            return _Finished(refusal, doubts, Snapshot(self.scan))
+        finished[digest] = _Finished(result, doubts, Snapshot(self.scan))
         return finished[digest]
 
     def _digest(self) -> str:
@@ -134,8 +134,7 @@ def _keeping_callbacks() -> Iterator[None]:
 
 
 def _report(step: Step, finished: _Finished, remarks: Remarks) -> Any:
-    for text, category in finished.warnings.items():
-        remarks.add(text, category, step.name)
+    remarks.take(finished.doubts, step.name)
     return finished.result
 
 

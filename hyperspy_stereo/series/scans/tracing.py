@@ -13,8 +13,8 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.engines.joint_fit.camera import Setup, guess_setup
 from hyperspy_stereo.engines.joint_fit.camera_check import TracedScan, check_setup
 from hyperspy_stereo.engines.joint_fit.registration import Curves, Pose
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubts_of
+from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.runtime.progress import Stages
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import calibrating
@@ -58,7 +58,7 @@ class Tracer:
             remarks.extend(of_tracing)
 
         if setup.flip_source != "assumed":
-            remarks.withdraw(Doubt.FLIP_UNKNOWN)
+            remarks.withdraw(DoubtCode.FLIP_UNKNOWN)
         for index, each in traced.items():
             each.lines.note(scan_flip_source=setup.flip_source)
             traced[index] = each._replace(foil=foils[index])
@@ -95,8 +95,7 @@ class Tracer:
                     refusals.append((member.number, member.name, str(outcome)))
                     continue
                 lines, start = outcome
-                for text in warnings_of(lines):
-                    remarks.add(text, None, member.name)
+                remarks.take(doubts_of(lines), member.name)
                 traced[index] = TracedMember(member.name, lines, foils[index], start)
         for index in waiting:
             twin = min(traced.values(), key=lambda each: not _is_same_view(each.foil, foils[index]))

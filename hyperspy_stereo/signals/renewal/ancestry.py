@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.source_files import file_stamps, is_in_memory
 from hyperspy_stereo.signals import scan_state
 
@@ -96,7 +97,7 @@ def warn_of_new_calibration(views: ViewStack) -> None:
         if not np.allclose(old, present.get(name, old), rtol=TOLERANCE)
     ]
     if changed:
-        warn_user(
+        report_doubt(
             "The calibration of the scan has changed since these views were made (its "
             f"{', '.join(changed)}), and they keep the earlier one. To use the new one, call "
             "virtual_stereo() again, and repeat the steps after it.",

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog, doubts_in
+from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_in, doubts_of
+from hyperspy_stereo.runtime.doubts import (
+    Doubt,
+    DoubtCode,
+    report_doubt,
+    report_doubts,
+    watch_doubts,
+)
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
@@ -91,34 +97,33 @@ def _measure_disc(
     has_other_counts = Basis.COUNTS in changed
     if has_other_counts:
         drop(signal.data)
-    log, bad = WarningLog(), scan_state.dead_pixels(signal)
+    bad = scan_state.dead_pixels(signal)
     settings = old.descan is not None, old.cleaning.enabled, scan_state.stated_step_nm(signal)
     try:
-        with checks.progress(show_progressbar):
+        with watch_doubts() as of_cleaning, checks.progress(show_progressbar):
             new = clean_scan(signal.data, None, bad, *settings)
     except ValueError as refusal:
         if has_other_counts:
             raise ValueError(f"{OTHER_DATA} {refusal}") from None
-        _warn_of_kept("disc", refusal)
-        log.added_to(signal, "calibrate_disc")
+        add_doubts(signal, "calibrate_disc", [*of_cleaning, _report_kept("disc", refusal)])
         return changed & (Basis.ANGLE | Basis.ENERGY)
 
     changed = with_differences(changed & ~Basis.PATTERN, signal, new)
-    if not has_other_counts:
-        new = _with_faults_of_whole(new, old.cleaning, signal.data.shape[:-2])
-        if new.fringes is None and old.fringes is not None:  # a part may be too small to show them
-            new = replace(new, fringes=old.fringes, cleaning=old.cleaning)
-            warn_of_fringes(new)
     vacuum = None if Basis.RECORDING in changed else signal.metadata.get_item("Stereo.Disc.vacuum")
     if vacuum is not None:  # its patterns are gone, and what they gave stays
         new = replace(new, disc=old.disc, descan=old.descan, stretch=old.stretch)
-        recorded = signal.metadata.get_item("Stereo.Warnings.calibrate_disc", default="")
-        log.messages += [text for text in recorded.splitlines() if "vacuum pattern" in text]
-    write_disc(signal, new, vacuum, changed)
-    log.recorded_in(signal, "calibrate_disc")
+        of_cleaning += [each for each in doubts_of(signal) if each.code == DoubtCode.VACUUM_DIFFERS]
+    with watch_doubts() as of_writing:
+        if not has_other_counts:
+            new = _with_faults_of_whole(new, old.cleaning, signal.data.shape[:-2])
+            if new.fringes is None and old.fringes is not None:  # a part may be too small for them
+                new = replace(new, fringes=old.fringes, cleaning=old.cleaning)
+                warn_of_fringes(new)
+        write_disc(signal, new, vacuum, changed)
+    add_doubts(signal, "calibrate_disc", [*of_cleaning, *of_writing], replaces=True)
     if Basis.RECORDING in changed:
         message = f"{OTHER_DATA} It is calibrated anew, with the values that were given."
-        warnings.warn(message, CalibrationWarning, stacklevel=5)
+        report_doubt(message, CalibrationWarning)
     return changed
 
 
@@ -153,15 +158,16 @@ def adopt_disc(
     scan: CleanScan,
     angle: float,
     vacuum: str | None,
-    log: WarningLog,
+    doubts: list[Doubt],
     show_progressbar: bool | None,
 ) -> None:
-    """Write a new disc with the warnings of its `log`, and let the later steps follow it."""
+    """Write a new disc with the `doubts` of its cleaning, and let the later steps follow it."""
     scan_state.write_convergence_angle(signal, angle)
     checksum = validity.checksum_of_sample(signal.data)
     changed = with_differences(scan_basis.changes(signal, checksum), signal, scan)
-    write_disc(signal, scan, vacuum, changed)
-    log.recorded_in(signal, "calibrate_disc")
+    with watch_doubts() as of_writing:
+        write_disc(signal, scan, vacuum, changed)
+    add_doubts(signal, "calibrate_disc", [*doubts, *of_writing], replaces=True)
     repeat_steps(signal, changed, checksum, show_progressbar)
 
 
@@ -206,9 +212,7 @@ def repeat_steps(
         except ValueError as refusal:
             if Basis.RECORDING not in changed:  # else a step that needs it will say what is missing
                 scan_basis.restore(signal, step, earlier)
-                log = WarningLog()
-                _warn_of_kept(result, refusal)
-                log.recorded_in(signal, step)
+                add_doubts(signal, step, [_report_kept(result, refusal)], replaces=True)
 
     is_scan = signal.data.ndim == 4
     if is_scan and is_lost("Stereo.kikuchi_azimuth"):
@@ -245,7 +249,8 @@ def _repeat_rotation(signal: Diffraction4DStereo, earlier: DictionaryTreeBrowser
         signal.calibrate_rotation(earlier.Stereo.scan_rotation, show_progressbar=False)
         return
     sign = int(np.sign(earlier.get_item("Stereo.defocus", default=0.0)))
-    is_signed = sign != 0 and Doubt.FOCUS_SIDE_UNKNOWN not in doubts_in(earlier)
+    codes = [doubt.code for doubt in doubts_in(earlier)]
+    is_signed = sign != 0 and DoubtCode.FOCUS_SIDE_UNKNOWN not in codes
     signal.calibrate_rotation(defocus_sign=sign if is_signed else None, show_progressbar=False)
 
 
@@ -255,10 +260,11 @@ def _repeat_crystal(signal: Diffraction4DStereo, earlier: DictionaryTreeBrowser)
     indexing.calibrate_crystal(signal, *indexing.given_crystal(earlier.Stereo.Crystal))
 
 
-def _warn_of_kept(result: str, refusal: ValueError) -> None:
-    warnings.warn(
+def _report_kept(result: str, refusal: ValueError) -> Doubt:
+    doubt = Doubt(
         f"The {result} could not be measured again after the scan or its settings were changed. "
         f"The earlier one is used, and may be wrong. {refusal}",
         CalibrationWarning,
-        stacklevel=6,
     )
+    report_doubts([doubt])
+    return doubt

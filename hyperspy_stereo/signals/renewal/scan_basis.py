@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Flag, auto
 from typing import TYPE_CHECKING, Literal
 
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.validity import checksum_of_sample
 from hyperspy_stereo.signals import scan_state
 

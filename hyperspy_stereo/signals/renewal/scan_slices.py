@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 from scipy import ndimage
 
-from hyperspy_stereo.records.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.kept_disc import follow_crop
 from hyperspy_stereo.signals.renewal.scan_basis import Basis, forget, mark_derived, stored_in
 from hyperspy_stereo.signals.scan_state import (

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import BaseSignal
@@ -75,7 +76,7 @@ def _merge_node(present: Any, first: Any, own: Any, node: str) -> None:
             present.add_node(node)
             present.get_item(node).add_dictionary({name: deepcopy(of_own[name])})
     if names := sorted(set(overruled) - NO_SETTINGS):
-        warn_user(
+        report_doubt(
             f"The recordings of this stack differ in {', '.join(names)}, but all get the settings "
             "that the stack was given after hs.stack(). To keep their own, calibrate and crop each "
             "recording before you stack them.",

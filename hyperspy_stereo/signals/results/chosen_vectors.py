@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 
 import numpy as np
@@ -15,13 +14,9 @@ from hyperspy_stereo.engines.refinement.curves import unit
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-    WarningLog,
-    set_warnings,
-    warnings_of,
-)
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MIN_COSINE = 0.9999  # between given indices and the vector that they mean
@@ -128,13 +123,8 @@ def _warn_of_contradictions(network: DislocationNetwork, junctions: list[Node]) 
             f"{CONTRADICTION}: it gives line {labels[point]} g·b = {expected[point, scan]:g} under "
             f"{scan_names(network)[scan]}, where {series.g_dot_b[point, scan]:g} was measured."
         )
-    earlier, log = warnings_of(network), WarningLog()
-    for message in dict.fromkeys(messages):
-        if message not in earlier:
-            warnings.warn(
-                Doubt.VECTOR_CONTRADICTED.flag(message), ImageQualityWarning, stacklevel=5
-            )
-    holding = [
-        text for text in earlier if text in messages or doubt_of(text) != Doubt.VECTOR_CONTRADICTED
-    ]
-    set_warnings(network, [*holding, *log.messages])
+    code, earlier = DoubtCode.VECTOR_CONTRADICTED, doubts_of(network)
+    present = [Doubt(text, ImageQualityWarning, code) for text in messages]
+    holding = [doubt for doubt in earlier if doubt in present or doubt.code != code]
+    set_doubts(network, [*holding, *present])
+    report_doubts(doubt for doubt in present if doubt not in earlier)

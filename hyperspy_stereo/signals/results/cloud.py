@@ -37,9 +37,9 @@ from hyperspy_stereo.particles.distribution.radial_distribution import (
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.spectra import particle_spectra
 from hyperspy_stereo.particles.summary import cloud_html, cloud_text
-from hyperspy_stereo.records.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.records.warning_classes import WarningLog
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.provenance import WithProvenance, note_rescaling
 from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
@@ -554,10 +554,10 @@ class ParticleCloud(Calibrated, WithProvenance):
         return save_cloud(self, path, overwrite)
 
     @classmethod
+    @records_doubts("load")
     def load(cls, path: str | Path) -> ParticleCloud:
         """Read what :meth:`save` wrote."""
-        log = WarningLog()
-        return log.added_to(load_cloud(cls, path), "load")
+        return load_cloud(cls, path)
 
     def report(self, path: str | Path) -> Path:
         """Write one ``.html`` page with figures, tables, warnings, methods and what to cite."""

@@ -19,9 +19,7 @@ from hyperspy_stereo.lines.network_files import SUFFIXES, load_network, save_net
 from hyperspy_stereo.lines.orientation_frames import measured_orientation
 from hyperspy_stereo.lines.series.depthless import has_depths, require_depths
 from hyperspy_stereo.lines.summary import summary_html
-from hyperspy_stereo.records.warning_classes import (
-    WarningLog,
-)
+from hyperspy_stereo.runtime.doubt_records import records_doubts
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -581,16 +579,16 @@ class DislocationNetwork(LineSet):
         return save_network(self, path, overwrite)
 
     @classmethod
+    @records_doubts("load")
     def load(cls, path: str | Path) -> DislocationNetwork:
         """Read what :meth:`save` wrote: `lines.network_files.load_network`."""
 
-        log = WarningLog()
         path, suffix = path_to_read(path, SUFFIXES + SIMULATION_SUFFIXES)
         if suffix in SIMULATION_SUFFIXES:
             from hyperspy_stereo.crystallography import import_network
 
-            return log.added_to(import_network(cls, path, suffix), "load")
-        return log.added_to(load_network(cls, path), "load")
+            return import_network(cls, path, suffix)
+        return load_network(cls, path)
 
     def report(self, path: str | Path) -> Path:
         """Write one ``.html`` page with figures, tables, warnings, methods and what to cite."""

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 
-from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
@@ -23,7 +24,7 @@ def add_result(result: ProjectedLines, others: list[ProjectedLines]) -> list[Pro
     if result in others:
         return others
     if any(_share_area(result, other) for other in others):
-        warn_user(
+        report_doubt(
             "The result on which pool() is called is left out, since those in the list count parts "
             "of the same area. ProjectedLines.pool([...]) pools a list alone.",
             RecordedWarning,

@@ -12,8 +12,8 @@ import numpy as np
 
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.geometry.polyline import point_lengths
-from hyperspy_stereo.records.summaries import format_with_error, html_card
 from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.summaries import format_with_error, html_card
 from hyperspy_stereo.runtime.units import METRES, MICROMETRE
 
 if TYPE_CHECKING:

@@ -11,8 +11,9 @@ from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.points import as_points
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.results import NetworkTopology
@@ -41,7 +42,7 @@ def score_topology(
     best = np.argmax([agreement.total.similarity for agreement in agreements])
     score = NetworkTopology(graph, candidates[best], network.units, agreement=agreements[best])
     for doubt in doubt_reference(agreements[best], score.chance, network.units):
-        warn_user(doubt, RecordedWarning)
+        report_doubt(doubt, RecordedWarning)
     return score
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -19,7 +18,8 @@ from hyperspy_stereo.engines.refinement.views import (
     scan_positions,
 )
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.rectified import rectify_many
 from hyperspy_stereo.signals import checks, scan_state
@@ -129,7 +129,7 @@ def align_with_band(
     trust = AZIMUTH_SIGMA_DEG**2 / (AZIMUTH_SIGMA_DEG**2 + rotation_sigma**2)
     if abs(error) > MAX_AZIMUTH_ERROR_DEG:
         message = f"{fact} The first of these is used; check it, and the scan rotation."
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        report_doubt(message, CalibrationWarning)
         trust = 1.0
     foil = rotated_foil(foil, Rotation.from_euler("z", trust * error, degrees=True).as_matrix())
     # The middle of the band lies in the lattice planes.
@@ -144,11 +144,10 @@ def _scan_rotation(
     """Return the calibrated rotation; without one, that which lays g across the band."""
     if scan.metadata.has_item("Stereo.scan_rotation"):
         return projecting.scan_rotation(scan, None)
-    warnings.warn(
+    report_doubt(
         "The scan rotation is not calibrated, and is taken from the azimuth of g, up to 180°. "
         "Call s.reconstruct() or s.calibrate_rotation() first.",
         CalibrationWarning,
-        stacklevel=5,
     )
     sense = -1 if scan.metadata.get_item("Stereo.scan_flip") else 1
     return projecting.scan_rotation(scan, foil.azimuth - sense * (band_azimuth + 90))
@@ -162,11 +161,10 @@ def _line_of_g(
     of_g = azimuth % 180, 0.0
     if not is_crossing or "edges" not in calibrating.band_of_line(scan, frames, of_g):
         return calibrated
-    warnings.warn(
+    report_doubt(
         f"The calibrated Kikuchi band runs at {calibrated[0]:.0f}° on the detector, and that of g "
         f"at {of_g[0]:.0f}°, which is used. Check the azimuth of g, or call "
         f"calibrate_kikuchi({of_g[0]:.0f}) and reconstruct again.",
         CalibrationWarning,
-        stacklevel=5,
     )
     return of_g

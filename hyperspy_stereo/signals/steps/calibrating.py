@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-    defer_warnings,
-    warn_user,
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import (
+    Doubt,
+    DoubtCode,
+    collect_doubts,
+    report_doubt,
+    report_doubts,
+    watch_doubts,
 )
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -24,11 +26,7 @@ from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, sc
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.signals.steps.rotation_by_lines import (
-    Rotation,
-    read_lines,
-    settle_rotation,
-)
+from hyperspy_stereo.signals.steps.rotation_by_lines import Rotation, read_lines, settle_rotation
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -52,10 +50,12 @@ MAX_BAND_ERROR_MRAD = 3.0
 MIN_CHECKED_SIDE = 24  # positions
 MIN_ANGLE_MRAD = 3.0
 MAX_ANGLE_ERROR = 0.1  # relative, against the scale of the detector axes
-MAY_BE_MIRRORED = Doubt.FOCUS_SIDE_UNKNOWN.flag(
+MAY_BE_MIRRORED = Doubt(
     "The depth may be mirrored: the data fit this scan rotation and the opposite one alike. Give "
     "defocus_sign=1 if the specimen lies beyond the focus of the probe (overfocus), -1 if before "
-    "it, or rotation=... from a calibration specimen."
+    "it, or rotation=... from a calibration specimen.",
+    CalibrationWarning,
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
 )
 
 
@@ -63,23 +63,21 @@ def warn_of_angle(signal: Signal2D) -> None:
     """Warn if the convergence angle is too small for parallax, or contradicts the detector axes."""
     angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
     if angle < MIN_ANGLE_MRAD:
-        warnings.warn(
+        report_doubt(
             f"A probe of {angle:g} mrad gives almost no parallax; {angle:g} degrees would be "
             f"{np.deg2rad(angle) * 1000:.1f} mrad.",
             CalibrationWarning,
-            stacklevel=4,
         )
     by_axes = signal.metadata.Stereo.Disc.radius * scan_state.stated_mrad_per_px(signal)
     if by_axes and abs(by_axes / angle - 1) >= MAX_ANGLE_ERROR:
         is_doubled = abs(2 * by_axes / angle - 1) < MAX_ANGLE_ERROR
         hint = ": is that the full angle?" if is_doubled else "."
-        warnings.warn(
+        report_doubt(
             f"The radius of the disc is {by_axes:.3g} mrad by the scale of the detector axes, "
             f"but the convergence semi-angle is given as {angle:g} mrad{hint} Depths follow "
             f"the angle that is given: give convergence_angle={by_axes:.3g}, or correct the "
             "scale of the axes.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 
@@ -96,10 +94,19 @@ def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float
 
 def measure_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> None:
     """Find the Kikuchi line for another step, and write it with its warnings."""
-    log = WarningLog()
-    write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
-    locate_band(signal)
-    log.recorded_in(signal, "calibrate_kikuchi")
+    with watch_doubts() as doubts:
+        write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
+        locate_band(signal)
+    add_doubts(signal, "calibrate_kikuchi", doubts, replaces=True)
+
+
+def in_round_disc(signal: Signal2D, azimuth: float) -> float:
+    """Return an azimuth on the detector as it is once an elliptical disc is made round."""
+    if (stretch := signal.metadata.get_item("Stereo.Disc.stretch")) is not None:
+        direction = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
+        x, y = np.linalg.solve(stretch, direction)
+        azimuth = float(np.rad2deg(np.arctan2(y, x)))
+    return azimuth % 180
 
 
 def locate_band(signal: Signal2D) -> None:
@@ -251,7 +258,7 @@ def measure_rotation(
             return _by_parallax(fit, shown, defocus_sign)
     line = line_of_detectors(signal, "auto", show_progressbar)
     try:
-        with defer_warnings() as of_parallax:
+        with collect_doubts() as of_parallax:
             fit, shown = _rotation_along(signal, line, flip, defocus_sign, show_progressbar)
     except ValueError:
         if (lines := _read_lines(signal, line, flip)) is None:
@@ -265,14 +272,13 @@ def measure_rotation(
             is_off_focus = _is_off_focus(signal, fit)
             rotation = settle_rotation(lines, fit, is_off_focus, defocus_sign, has_side)
             return rotation._replace(flip=shown)
-    for message in of_parallax.messages:
-        warn_user(message, CalibrationWarning)
+    report_doubts(of_parallax)
     return _by_parallax(fit, shown, defocus_sign)
 
 
 def _by_parallax(fit: RotationFit, shown_flip: bool | None, defocus_sign: int | None) -> Rotation:
     if defocus_sign is None:
-        warn_user(MAY_BE_MIRRORED, CalibrationWarning)
+        report_doubts([MAY_BE_MIRRORED])
     return Rotation(fit.angle, float(fit.sigma), fit.defocus, shown_flip, "parallax")
 
 
@@ -373,15 +379,13 @@ def check_rotation(
             return None, None
     if is_other_flip or is_other_angle:
         mirrored = f" with scan_flip={measured_flip}" if is_other_flip else ""
-        warnings.warn(
-            Doubt.ROTATION_CONTRADICTED.flag(
-                f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
-                f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; "
-                "depths will be wrong. Programs differ in the sign of the rotation: check it and "
-                "scan_flip, or measure it by calibrate_rotation(defocus_sign=...)."
-            ),
+        report_doubt(
+            f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
+            f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; "
+            "depths will be wrong. Programs differ in the sign of the rotation: check it and "
+            "scan_flip, or measure it by calibrate_rotation(defocus_sign=...).",
             CalibrationWarning,
-            stacklevel=3,
+            DoubtCode.ROTATION_CONTRADICTED,
         )
         return None, None
     return fit.defocus if _is_off_focus(signal, fit) else None, measured_flip
@@ -391,15 +395,13 @@ def warn_of_other_sign(signal: Signal2D, defocus_sign: int | None) -> None:
     """Warn if a given rotation puts the specimen on the other side of the focus."""
     stereo = signal.metadata.Stereo
     if (defocus_sign or 0) * stereo.get_item("defocus", default=0.0) < 0:
-        warnings.warn(
-            Doubt.DEPTHS_MIRRORED.flag(
-                f"With the given rotation of {stereo.scan_rotation:g} degrees the defocus is "
-                f"{stereo.defocus:.3g}, but defocus_sign is {defocus_sign}. The rotation is used; "
-                "if it is wrong by 180 degrees, the depth is mirrored. Check both, or measure it "
-                f"by calibrate_rotation(defocus_sign={defocus_sign})."
-            ),
+        report_doubt(
+            f"With the given rotation of {stereo.scan_rotation:g} degrees the defocus is "
+            f"{stereo.defocus:.3g}, but defocus_sign is {defocus_sign}. The rotation is used; "
+            "if it is wrong by 180 degrees, the depth is mirrored. Check both, or measure it "
+            f"by calibrate_rotation(defocus_sign={defocus_sign}).",
             CalibrationWarning,
-            stacklevel=4,
+            DoubtCode.DEPTHS_MIRRORED,
         )
 
 

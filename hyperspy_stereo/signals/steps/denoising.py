@@ -9,7 +9,9 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, WarningLog
+from hyperspy_stereo.runtime.doubt_records import records_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.denoising import (
     MIN_POSITIONS,
@@ -89,11 +91,11 @@ def denoised_views(
     return result
 
 
+@records_doubts("denoise", replaces=True)
 def denoised_scan(
     scan: Diffraction4DStereo, gain: float | None, show_progressbar: bool | None
 ) -> Diffraction4DStereo:
     """See `Diffraction4DStereo.denoise`."""
-    log = WarningLog()
     scan_state.check_scan(scan)
     if scan.metadata.has_item(PATTERN_GAIN):
         raise ValueError("this scan was denoised already: call denoise() on the recorded one.")
@@ -117,7 +119,7 @@ def denoised_scan(
     result = scan._deepcopy_with_new_data(clean)
     scan_state.write(result, "Stereo.Denoising", gain=gain, dark_level=camera.dark_level)
     scan_state.write(result, "Stereo.Denoising", point_spread=camera.spread)
-    return log.recorded_in(result, "denoise")
+    return result
 
 
 def _gain_of(camera: Camera) -> float:
@@ -146,7 +148,7 @@ def _gain_of(camera: Camera) -> float:
         )
     else:
         return 1.0
-    warnings.warn(f"{fact} {advice}", ImageQualityWarning, stacklevel=4)
+    report_doubt(f"{fact} {advice}", ImageQualityWarning)
     return gain
 
 
@@ -166,9 +168,8 @@ def _warn_if_slow(shape: tuple[int, ...]) -> None:
 def warn_if_denoised(signal: Signal2D, consequence: str) -> None:
     """Warn if a scan or its views are of denoised patterns, which `consequence` explains."""
     if signal.metadata.has_item(PATTERN_GAIN):
-        warnings.warn(
+        report_doubt(
             f"The patterns are denoised, and their noise is no longer independent: {consequence}. "
             "Use the recorded scan.",
             ImageQualityWarning,
-            stacklevel=4,
         )

@@ -298,7 +298,7 @@ def _warn(
     """Warn of data strips, and of views whose lines should not be trusted."""
     kept_rows = [picture_rows(result.causes == Cause.DRAWING) for result in results]
     if any(rows.stop - rows.start < views.shape[1] for rows in kept_rows):
-        rows_without_strips(views, stacklevel=6)
+        rows_without_strips(views)
     if record["method"] != "unet":  # the limits are those of calibrated probabilities
         return
     numbered = dict(enumerate(results))

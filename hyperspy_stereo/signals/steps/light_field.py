@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -25,9 +24,9 @@ from hyperspy_stereo.image.sampling import shifted_linearly
 from hyperspy_stereo.lines.record import source_images
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.source_images import SourceImages, half_disc_views
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
@@ -86,11 +85,10 @@ def detect_cores(
             "one is smaller. Scan a larger field of view."
         )
     if views.metadata.get_item("Stereo.Detector.along_band") is False:
-        warnings.warn(
+        report_doubt(
             "The scan shows no Kikuchi band, and lines are found only in views along one. Give it "
             "by calibrate_kikuchi(azimuth=...), or tilt the specimen until one crosses the disc.",
             CalibrationWarning,
-            stacklevel=5,
         )
     warn_if_denoised(views, "the lines will seem more certain than they are")
     with checks.progress(show_progressbar):
@@ -140,12 +138,11 @@ def read_cores(
     if calibration_text:
         cores = replace(cores, calibration_text=calibration_text)
     elif isinstance(network, core_networks.LineNet):
-        warnings.warn(
+        report_doubt(
             f"The weights {info['name']!r} have no calibration of their own, so that sigma and all "
             "probabilities are those of other weights. In a checkout of the sources, fit it with "
             "python -m benchmarks scans calibrate FILE.",
             CalibrationWarning,
-            stacklevel=3,
         )
     _warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
     identity = {key: info[key] for key in ("name", "version", "sha256")}
@@ -241,15 +238,14 @@ def traced_network(
     if findings := findings_of(cores, float(views.metadata.get_item(BENDING, default=0.0))):
         record["findings"] = findings
     for message in warnings_for(findings):
-        warnings.warn(message, ImageQualityWarning, stacklevel=3)
+        report_doubt(message, ImageQualityWarning)
     if quality is None:
         if cores.n_segments:
-            warnings.warn(
+            report_doubt(
                 f"No lines were found in the images of these {cores.n_segments} detectors, which "
                 "miss faint ones. If there should be some, check the direction of the Kikuchi "
                 "band, raise the dose, or use all views of a 4D scan.",
                 ImageQualityWarning,
-                stacklevel=3,
             )
         return network, record
     quality = allow_for_rotation(quality, views.metadata.get_item(ROTATION_SIGMA) or 0.0)
@@ -263,24 +259,19 @@ def traced_network(
     causes = causes_of_poor_result(cores, quality)
     # Segments seldom reach what is asked of a whole scan.
     if quality.is_poor and not cores.n_segments:
-        warnings.warn(
-            Doubt.POORLY_TRACED.flag(
-                "Much of the visible length may be missing, or at a wrong depth. "
-                f"{' '.join(causes)}"
-            ),
+        report_doubt(
+            f"Much of the visible length may be missing, or at a wrong depth. {' '.join(causes)}",
             ImageQualityWarning,
-            stacklevel=3,
+            DoubtCode.POORLY_TRACED,
         )
     warn_if_traced_flat(views, quality.recall, cores.n_segments, causes)
     if cores.is_mirrored:
-        warnings.warn(
-            Doubt.DEPTHS_MIRRORED.flag(
-                "The depths may be mirrored: by their contrast, the lines nearest to the source "
-                "lie at the exit surface. Reconstruct with the other defocus_sign, or rotate by "
-                "180° more."
-            ),
+        report_doubt(
+            "The depths may be mirrored: by their contrast, the lines nearest to the source "
+            "lie at the exit surface. Reconstruct with the other defocus_sign, or rotate by "
+            "180° more.",
             CalibrationWarning,
-            stacklevel=3,
+            DoubtCode.DEPTHS_MIRRORED,
         )
     return network, record
 
@@ -293,10 +284,8 @@ def without_calibration(
     # A rotation that was measured without a band means that the whole disc shows one picture.
     if lines.n_lines and not stereo.has_item("scan_rotation_sigma"):
         raise refusal
-    warnings.warn(
-        f"The scan shows no lines, and is not calibrated for them. {refusal}",
-        ImageQualityWarning,
-        stacklevel=3,
+    report_doubt(
+        f"The scan shows no lines, and is not calibrated for them. {refusal}", ImageQualityWarning
     )
     angles = ("kikuchi_azimuth", "scan_rotation")
     write(views, **{name: stereo.get_item(name) for name in angles})  # not their placeholders
@@ -406,4 +395,4 @@ def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) ->
             )
         reasons.append(reason)
     for reason in reasons:
-        warnings.warn(reason, ImageQualityWarning, stacklevel=4)
+        report_doubt(reason, ImageQualityWarning)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -10,14 +9,11 @@ import dask.array as da
 import numpy as np
 
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import (
-    DOUBTS,
-    WARNINGS,
-    ImageQualityWarning,
-    withdraw_warnings,
-)
+from hyperspy_stereo.runtime.doubt_records import DOUBTS, WARNINGS, withdraw_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -299,7 +295,7 @@ def _as_signal(
             pair, scan_rotation_sigma=sigma, defocus=scan_state.current_defocus(signal)
         )
     else:
-        withdraw_warnings(pair, "calibrate_rotation")
+        withdraw_doubts(pair, "calibrate_rotation")
     # The rest of what plot_detectors() draws.
     scan_state.write(pair, scan_state.DISC, mrad_per_px=state.mrad_per_px, pattern=state.pattern)
     dead = scan_state.dead_pixels(signal)
@@ -351,10 +347,9 @@ def _warn_of_lost_frames(views: np.ndarray) -> bool:
     """Warn if views (V, Ny, Nx) have lost frames, and return whether they have."""
     lost = lost_frames(views)
     if lost.any():
-        warnings.warn(
+        report_doubt(
             f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
             ImageQualityWarning,
-            stacklevel=5,
         )
     return bool(lost.any())
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -12,13 +11,9 @@ import numpy as np
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    doubts_of,
-    withdraw_warnings,
-    write_warnings,
-)
+from hyperspy_stereo.runtime.doubt_records import add_doubts, doubt_codes_of, withdraw_doubts
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, light_field
@@ -106,7 +101,9 @@ def _restore_rotation(
 ) -> None:
     """Take the rotation of the lines, unless the scan has one that is known up to its sign."""
     stereo, flip = scan.metadata.Stereo, bool(record.get("scan_flip"))
-    if stereo.has_item("scan_rotation") and Doubt.FOCUS_SIDE_UNKNOWN not in doubts_of(scan):
+    if stereo.has_item("scan_rotation") and DoubtCode.FOCUS_SIDE_UNKNOWN not in doubt_codes_of(
+        scan
+    ):
         _check_rotation(scan, record)
         return
     rotation, source = record["scan_rotation"], record.get("scan_flip_source")
@@ -121,9 +118,9 @@ def _restore_rotation(
     scan_state.write_defocus(
         scan, record["defocus"] * to_scan_units if "defocus" in record else None
     )
-    withdraw_warnings(scan, "calibrate_rotation")
-    if Doubt.FOCUS_SIDE_UNKNOWN in doubts_of(lines):
-        write_warnings(scan, "calibrate_rotation", [calibrating.MAY_BE_MIRRORED])
+    withdraw_doubts(scan, "calibrate_rotation")
+    if DoubtCode.FOCUS_SIDE_UNKNOWN in doubt_codes_of(lines):
+        add_doubts(scan, "calibrate_rotation", [calibrating.MAY_BE_MIRRORED])
 
 
 def _check_rotation(scan: Diffraction4DStereo, record: dict[str, Any]) -> None:
@@ -163,11 +160,10 @@ def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
     except (ValueError, OSError):
         info = {}
     if info.get("sha256") != identity["sha256"]:
-        warnings.warn(
+        report_doubt(
             f"The lines were found with the weights {weights!r}, which are missing or have "
             f"changed: {DEFAULT_WEIGHTS!r} judge them. Put the file back, or reconstruct again.",
             CalibrationWarning,
-            stacklevel=4,
         )
     else:
         settings["weights"] = weights

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 
 import numpy as np
@@ -11,11 +10,11 @@ from scipy import ndimage
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.registration.face_parallax import measure_face_parallax
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
 from hyperspy_stereo.registration.tilt_series import misplaced_views
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
 
@@ -109,11 +108,11 @@ def _check_first_pair(views: DetectedViews, is_registered: bool) -> int:
             "Both views are the same image, which holds no depth. One image is measured and "
             "corrected by Micrograph(image).detect_dislocations().edit()."
         )
-        warnings.warn(Doubt.VIEWS_UNFIT.flag(message), ImageQualityWarning, stacklevel=4)
+        report_doubt(message, ImageQualityWarning, DoubtCode.VIEWS_UNFIT)
     lines = views.lines[first.chosen]
     placed = None if is_registered else placement(lines)
     for reason in pair_warnings(lines, placed):
-        warnings.warn(reason, AlignmentWarning, stacklevel=4)
+        report_doubt(reason, AlignmentWarning)
     return round(vertical_misfit(lines, placed))
 
 
@@ -123,11 +122,9 @@ def _check_series(views: DetectedViews) -> None:
     far = np.flatnonzero(np.nan_to_num(np.abs(shifts)).max(axis=1) > MAX_SHIFT_PX)
     if len(far):
         listed = "; ".join(f"view {v}: {shifts[v, 0]:+.1f}, {shifts[v, 1]:+.1f}" for v in far)
-        warnings.warn(
-            Doubt.VIEWS_UNFIT.flag(
-                f"Views are misaligned (x, y in px: {listed}), which can cause false or duplicate "
-                "matches. Call views.align() before detect_dislocations()."
-            ),
+        report_doubt(
+            f"Views are misaligned (x, y in px: {listed}), which can cause false or duplicate "
+            "matches. Call views.align() before detect_dislocations().",
             AlignmentWarning,
-            stacklevel=4,
+            DoubtCode.VIEWS_UNFIT,
         )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -27,15 +26,10 @@ from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.record.void_depths import has_void_depths
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    doubts_of,
-    set_warnings,
-    warnings_of,
-)
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -159,9 +153,9 @@ def refined_network(
     return network
 
 
-def withhold_vectors(network: DislocationNetwork, scan: Signal2D, messages: list[str]) -> None:
-    """Take away the vectors of a fit if some warnings doubt its reflection, or its noise is off."""
-    is_doubted = Doubt.REFLECTION_CONTRADICTED in map(doubt_of, messages)
+def withhold_vectors(network: DislocationNetwork, scan: Signal2D, doubts: list[Doubt]) -> None:
+    """Take away the vectors of a fit if its reflection is in doubt, or its noise is off."""
+    is_doubted = any(doubt.code == DoubtCode.REFLECTION_CONTRADICTED for doubt in doubts)
     if network.burgers is not None and (is_doubted or scan.metadata.has_item(PATTERN_GAIN)):
         network.burgers = np.full(network.burgers.shape, np.nan)
 
@@ -171,14 +165,13 @@ def _leave_series(network: DislocationNetwork) -> None:
     record = network.provenance
     record["Stereo"].pop("Series", None)
     network.provenance = record
-    ended = Doubt.VECTOR_CONTRADICTED, Doubt.ONE_ZONE
-    set_warnings(network, [text for text in warnings_of(network) if doubt_of(text) not in ended])
-    warnings.warn(
+    ended = DoubtCode.VECTOR_CONTRADICTED, DoubtCode.ONE_ZONE
+    set_doubts(network, [doubt for doubt in doubts_of(network) if doubt.code not in ended])
+    report_doubt(
         "These lines of a series are now fitted to one scan alone. The result lacks the vectors "
         "of the series, also those set by hand, and its tables. To fit all scans again, call "
         "network.inspect(scans).refine().",
         ImageQualityWarning,
-        stacklevel=4,
     )
 
 
@@ -187,11 +180,10 @@ def _slab_thickness(given_nm: float, cores: ScanCores) -> float | None:
     seen_nm = cores.bin_height * cores.cores.thickness / cores.cores.bin_depth
     if seen_nm / MAX_THICKNESS_RATIO < given_nm < seen_nm * MAX_THICKNESS_RATIO:
         return float(given_nm)
-    warnings.warn(
+    report_doubt(
         f"The thickness is given as {given_nm:.3g} nm, and the scan shows about {seen_nm:.3g} nm, "
         "which the fit uses. Check its unit, the scan step and the convergence angle.",
         CalibrationWarning,
-        stacklevel=4,
     )
     return None
 
@@ -209,7 +201,7 @@ def orientation_in_scan(
 ) -> tuple[FoilOrientation, bool]:
     """Return the orientation in the scan, and whether its mean pattern confirms that."""
     foil = scan._calibrated_orientation() if typed is None else in_scan(typed, lines)
-    if Doubt.FLIP_UNKNOWN not in doubts_of(lines):  # else the user has been told
+    if DoubtCode.FLIP_UNKNOWN not in doubt_codes_of(lines):  # else the user has been told
         orienting.warn_of_unknown_flip(scan)
     if typed is None:
         return foil, True
@@ -233,11 +225,10 @@ def check_inputs(scan: Signal2D, lines: DislocationNetwork) -> None:
             "one is smaller. Scan a larger field of view."
         )
     if lines.scan_shape is not None and tuple(lines.scan_shape) != scan.data.shape[:2]:
-        warnings.warn(
+        report_doubt(
             f"The lines were found in a scan of {tuple(lines.scan_shape)} positions, and this one "
             f"has {scan.data.shape[:2]}. Call reconstruct() on this scan, after any cropping.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 
@@ -275,13 +266,12 @@ def _warn_of_moved_band(scan: Signal2D, lines: DislocationNetwork) -> None:
     traced_edges = lines.metadata.get_item("Stereo.Disc.kikuchi_edges", default=np.inf)
     distance = mrad_per_px * np.abs(np.subtract(traced_edges, stereo.kikuchi_edges)).max()
     if distance > SAME_EDGES_MRAD:
-        warnings.warn(
+        report_doubt(
             "The indexed crystal has the middle of the Kikuchi band "
             f"{mrad_per_px * abs(stereo.kikuchi_correction):.0f} mrad from where it was taken to "
             "be when the lines were traced. The fit uses the corrected band. Call reconstruct() "
             "again, which now uses it too, and may find better lines.",
             CalibrationWarning,
-            stacklevel=4,
         )
 
 
@@ -292,14 +282,12 @@ def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
     if result.applied and not lowest < model.foil.angular_scale < highest:
         expected = 1e3 * model.row.band_width
         label = plane_label(foil.g, foil.crystal.hexagonal)
-        warnings.warn(
-            Doubt.REFLECTION_CONTRADICTED.flag(
-                f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} "
-                f"mrad, and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. The "
-                "lines get no Burgers vectors: check g, the beam energy and the convergence angle."
-            ),
+        report_doubt(
+            f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} "
+            f"mrad, and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. The "
+            "lines get no Burgers vectors: check g, the beam energy and the convergence angle.",
             CalibrationWarning,
-            stacklevel=4,
+            DoubtCode.REFLECTION_CONTRADICTED,
         )
 
 
@@ -309,6 +297,7 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
         "Look at match.plot(), and check that the lines are of this scan. Check also the crystal, "
         "g and the beam energy."
     )
+    code = None
     if not has_lines:
         message = "There are no lines to refine. match.plot() shows what contrast the scan has."
     elif np.isnan(result.match.explained):
@@ -319,7 +308,8 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
             "record with a higher dose."
         )
     elif is_mirrored and not result.applied:
-        message = Doubt.DEPTHS_MIRRORED.flag(
+        code = DoubtCode.DEPTHS_MIRRORED
+        message = (
             f"{fact}, and their depths seem to be mirrored: they are left as they were. "
             "Reconstruct with the other defocus_sign, and refine again."
         )
@@ -331,19 +321,17 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
         )
     else:
         return
-    warnings.warn(message, ImageQualityWarning, stacklevel=4)
+    report_doubt(message, ImageQualityWarning, code)
 
 
 def _warn_of_doubted_joins(result: Refinement, labels: list[int]) -> None:
     if doubted := [str(labels[number]) for number in result.doubted_joins]:
-        warnings.warn(
-            Doubt.JOINS_CONTRADICTED.flag(
-                "The scan contradicts a join that was made by hand, in line "
-                f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
-                "The join is kept; undo it if the image shows two lines."
-            ),
+        report_doubt(
+            "The scan contradicts a join that was made by hand, in line "
+            f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
+            "The join is kept; undo it if the image shows two lines.",
             ImageQualityWarning,
-            stacklevel=4,
+            DoubtCode.JOINS_CONTRADICTED,
         )
 
 
@@ -354,13 +342,11 @@ def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
         str(labels[number]) for number in np.unique(network.line_index[network.match.refuted])
     ]
     if refuted:
-        warnings.warn(
-            Doubt.LINES_REFUTED.flag(
-                f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such "
-                "lines get no g·b, and do not count in the density. Check them with s.inspect()."
-            ),
+        report_doubt(
+            f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such "
+            "lines get no g·b, and do not count in the density. Check them with s.inspect().",
             ImageQualityWarning,
-            stacklevel=4,
+            DoubtCode.LINES_REFUTED,
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from itertools import combinations
 
 import numpy as np
@@ -18,7 +17,8 @@ from hyperspy_stereo.image.local_spectra import (
     default_window,
     local_spectra,
 )
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.regions import Regions, region_probabilities
 from hyperspy_stereo.signals import checks
 
@@ -55,12 +55,11 @@ def texture_regions(
     sizes = np.bincount(labels.ravel(), minlength=number)
     order = np.argsort(-sizes, kind="stable")
     if not sizes.all():
-        warnings.warn(
+        report_doubt(
             f"Only {np.count_nonzero(sizes)} of {number} regions differ in lattice or texture, and "
             f"the others are empty. The window has {window_px:.0f} px: a larger one tells finer "
             "differences apart, a smaller one finds smaller regions.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     of_windows = probabilities.argmax(axis=-1)
     patterns = np.stack([spectra.mean_spectrum(of_windows == label) for label in order])

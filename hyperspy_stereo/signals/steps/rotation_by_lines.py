@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt, report_doubts
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
@@ -32,13 +32,17 @@ FOR_GOOD = (
     "To settle it for good, record one scan with the specimen 100 nm beyond the focus, reconstruct "
     "it with defocus_sign=1, and give it to calibrate_like() of all scans with these settings."
 )
-MIRROR_IS_OPEN = Doubt.FOCUS_SIDE_UNKNOWN.flag(
+MIRROR_IS_OPEN = Doubt(
     "The depth may be mirrored: the scan has little parallax, and its lines do not confirm this "
-    f"rotation against the opposite one. {FOR_GOOD}"
+    f"rotation against the opposite one. {FOR_GOOD}",
+    CalibrationWarning,
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
 )
-SIDES_DISAGREE = Doubt.FOCUS_SIDE_UNKNOWN.flag(
+SIDES_DISAGREE = Doubt(
     "The depth may be mirrored: by the contrast of its lines, the specimen lies on the other side "
-    f"of the focus than defocus_sign says, and the lines are followed. {FOR_GOOD}"
+    f"of the focus than defocus_sign says, and the lines are followed. {FOR_GOOD}",
+    CalibrationWarning,
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
 )
 
 
@@ -122,11 +126,11 @@ def settle_rotation(
         else:
             angle, defocus, doubt = angle + 180, None, MIRROR_IS_OPEN
     if doubt is not None:
-        warn_user(doubt, CalibrationWarning)
+        report_doubts([doubt])
     if sigma > UNKNOWN:
         message = (
             f"The rotation is uncertain by {sigma:.0f} degrees: the scan has little parallax, and "
             f"its lines are few or faint. {FOR_GOOD}"
         )
-        warn_user(Doubt.ROTATION_UNCERTAIN.flag(message), CalibrationWarning)
+        report_doubt(message, CalibrationWarning, DoubtCode.ROTATION_UNCERTAIN)
     return Rotation(180 - (180 - angle) % 360, sigma, defocus, None, "lines")

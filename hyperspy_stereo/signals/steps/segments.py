@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Sequence
 from itertools import compress
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals.checks import number_array, stereo_angles
 from hyperspy_stereo.signals.steps.detecting import dense_groups, plain
@@ -57,11 +53,10 @@ def segment_sectors(
         elif width is None:  # neighbours touch
             span = min(np.diff(own, append=own[0] + 360).min(), 180.0)
             if len(own) < 3:
-                warnings.warn(
+                report_doubt(
                     f"The width of {len(own)} segments of a ring is not known, and {span:g} "
                     "degrees are assumed: give width=90 if they are quadrants.",
                     CalibrationWarning,
-                    stacklevel=3,
                 )
         if not (0 <= start < end and alpha > 0 and 0 < span <= 360):
             raise ValueError(
@@ -87,11 +82,10 @@ def drop_dark_segments(images: list, sectors: np.ndarray) -> tuple[list, np.ndar
         )
     is_lit = sectors[:, 2] < 1
     if not is_lit.all():
-        warnings.warn(
+        report_doubt(
             f"The segments {np.flatnonzero(~is_lit).tolist()} lie outside the bright-field disc, "
             "and are left out. With a longer camera length, the disc fills the detector.",
             CalibrationWarning,
-            stacklevel=3,
         )
     return list(compress(images, is_lit)), sectors[is_lit]
 
@@ -123,7 +117,7 @@ def segment_incidence(
     is_central = np.array([number == 0 for number in numbers])
     is_central &= is_central.sum() == 1
     full = np.zeros(len(is_central))
-    full[~is_central] = stereo_angles(compress(numbers, ~is_central), stacklevel=4)
+    full[~is_central] = stereo_angles(compress(numbers, ~is_central))
     if full.size != n_views:
         raise ValueError(
             f"stereo_angle is one number for all segments or one for each; {n_views} images and "
@@ -149,27 +143,24 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
         return views
     sides = sides_alike(views.incidence, azimuth)
     if not sides.any():
-        warnings.warn(
-            Doubt.VIEWS_UNFIT.flag(
-                f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in "
-                "the images, and show dislocations in different contrast: do not trust their "
-                "depths. Take segments that lie along the line."
-            ),
+        report_doubt(
+            f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in "
+            "the images, and show dislocations in different contrast: do not trust their "
+            "depths. Take segments that lie along the line.",
             ImageQualityWarning,
-            stacklevel=3,
+            DoubtCode.VIEWS_UNFIT,
         )
         return views
     if views.n_views == 2:
         return views
     used = _numbers_by_side(sides)
     left, right, *left_out = (", ".join(map(str, own)) for own in used.values())
-    warnings.warn(
+    report_doubt(
         "Dislocations show the same contrast along the Kikuchi line only, which runs at "
         f"{azimuth:.0f} degrees in the images: they are detected in views {left} from one side "
         f"and {right} from the other"
         + (f"; views {left_out[0]} are left out." if left_out else "."),
         ImageQualityWarning,
-        stacklevel=3,
     )
     return average_sides(views, azimuth)
 
@@ -230,11 +221,10 @@ def _kikuchi_azimuth(views: ViewStack) -> float | None:
         why = "these images do not show where it runs"
         if views._lazy:
             why = "lazy images are not searched for it (compute() them first)"
-        warnings.warn(
+        report_doubt(
             "All views are used, but those that do not lie along the Kikuchi line show "
             f"dislocations in different contrast, which spoils depths, and {why}. Give its "
             "azimuth, that of g plus 90 degrees: StereoPair.from_segments(..., kikuchi=...).",
             ImageQualityWarning,
-            stacklevel=4,
         )
     return azimuth

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from itertools import pairwise
 from typing import Any
 
@@ -12,12 +11,10 @@ from hyperspy.signals import BaseSignal
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_channels
 from hyperspy_stereo.geometry.lengths import Length, as_pixel_size
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.units import METRES, known_pixel_size, length_name
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks
 
 
@@ -77,11 +74,10 @@ def stacked(images: dict, pixel_size: Length | None, units: str | None) -> dict[
         else:
             same = np.array_equal(image, other) and image.min() < image.max()
         if same:
-            warnings.warn(
+            report_doubt(
                 f"{name} and {following} are the same image, and the same view twice contains no "
                 "depth: is a file loaded twice?",
                 ImageQualityWarning,
-                stacklevel=3,
             )
     data = np.stack(list(arrays.values()))  # a dask array if any of them is one
     first = next(iter(signals.values()), None)
@@ -168,11 +164,10 @@ def _axes(
             raise ValueError(f"pixel_size must be above 0, got {size:g}.")
         if units is None:
             units = "px" if first is None else pixel_along(first.axes_manager.signal_axes[0])[1]
-            warnings.warn(
+            report_doubt(
                 f"pixel_size={size:g} was given without its unit, and lengths are labelled "
                 f'"{units}": give units="nm" or another length as well.',
                 CalibrationWarning,
-                stacklevel=4,
             )
         if units != "px" and not known_pixel_size(size, units):
             raise ValueError(

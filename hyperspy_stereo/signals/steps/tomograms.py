@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import warnings
 from dataclasses import replace
 from typing import Any
 
@@ -17,7 +16,8 @@ from hyperspy_stereo.engines.tomography import cleaning, consistency
 from hyperspy_stereo.engines.tomography.reconstruction import TiltSeries, reconstruct_volume
 from hyperspy_stereo.engines.tomography.time_resolved import reconstruct_over_time
 from hyperspy_stereo.geometry.lengths import Length, as_length
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.tomogram import Tomogram
 from hyperspy_stereo.signals.view_stack import ViewStack
@@ -101,12 +101,11 @@ def _windows(series: ViewStack, window: int) -> list[np.ndarray]:
     tilts_deg = np.degrees(series.incidence[:, 0] / 1000)
     covered_deg = min(np.ptp(tilts_deg[views]) for views in windows)
     if covered_deg < MIN_WINDOW_COVERAGE * np.ptp(tilts_deg):
-        warnings.warn(
+        report_doubt(
             f"A window of {window} views covers only {covered_deg:.0f} of {np.ptp(tilts_deg):.0f} "
             "degrees of tilt, so changes along the beam are not resolved. Keep the views in the "
             "order of recording, with interleaved or repeated tilts, or give a longer window.",
             ImageQualityWarning,
-            stacklevel=4,
         )
     return windows
 
@@ -143,12 +142,11 @@ def placed_tomogram(series: ViewStack, volume: Any, axes: str) -> Tomogram:
     as_given = consistency.agreement(values, tilts)
     mirrored = consistency.agreement(values[::-1], tilts)
     if abs(mirrored) > 1.1 * abs(as_given) or not abs(as_given) > MIN_AGREEMENT:
-        warnings.warn(
+        report_doubt(
             f"Projections of this volume have a correlation of {as_given:.2f} with the views, and "
             f"of {mirrored:.2f} if z is reversed: check axes={axes!r}, and that the volume was "
             "made from these images as they are registered now.",
             AlignmentWarning,
-            stacklevel=3,
         )
     record = {"method": "placed", "polarity": "dark" if as_given < 0 else "bright"}
     return _as_signal(series, -values if as_given < 0 else values, record)
@@ -194,11 +192,10 @@ def _polarity(images: np.ndarray) -> str:
     skew = np.median([cleaning.object_skew(image) for image in images])
     polarity = "bright" if skew > 0 else "dark"
     if abs(skew) < cleaning.CLEAR_SKEW:
-        warnings.warn(
+        report_doubt(
             f"Objects are taken to be {polarity}, but the images hardly show it: give "
             'polarity="dark" or "bright".',
             ImageQualityWarning,
-            stacklevel=5,
         )
     return polarity
 
@@ -222,7 +219,7 @@ def _warn_of_cleaning(views: cleaning.CleanViews, is_blocked: np.ndarray) -> Non
             "their neighbours."
         )
     for message in messages:
-        warnings.warn(message, ImageQualityWarning, stacklevel=5)
+        report_doubt(message, ImageQualityWarning)
 
 
 def _fitting_views(
@@ -256,7 +253,7 @@ def _fitting_views(
             f"Left out for not fitting the volume that the others show: {_named(is_outlier)}. "
             "Check registration and tilt, or look for a grid bar."
         )
-    warnings.warn(message, AlignmentWarning, stacklevel=4)
+    report_doubt(message, AlignmentWarning)
     return is_usable & ~is_outlier
 
 

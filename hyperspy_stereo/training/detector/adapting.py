@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import tempfile
-import warnings
 from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass
@@ -29,7 +28,8 @@ from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
 from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
@@ -186,11 +186,10 @@ def adapt(
         before = pooled_f1({example: example.start[0] for example in labelled}, threshold)
         after = pooled_f1(_held_out_lines(adaptation, groups, answers), threshold)
     if after <= before:
-        warnings.warn(
+        report_doubt(
             f"Adapting gains nothing on held-out images (F1 {before:.2f} before, {after:.2f} "
             "after), so the starting weights are kept. Label more images, and all lines in each.",
             ImageQualityWarning,
-            stacklevel=2,
         )
         earlier = {ADAPTED: info[ADAPTED]} if earlier_state else {}
         return AdaptedDetector(save_weights(to, state, about | earlier), before, before)

@@ -7,7 +7,6 @@ degraded and partly hidden copy (L. Hoyer et al., Proc. CVPR (2023) 11721).
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Iterable
 from typing import Any
 
@@ -17,7 +16,8 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.training.recipe.labels import labelled_pair
@@ -70,11 +70,10 @@ def model_labelled(images: Iterable[np.ndarray], weights: str) -> list[Scene]:
             "them: adapt it without them first, and give the result as weights=."
         )
     if without_lines:
-        warnings.warn(
+        report_doubt(
             f"The detector finds no separate lines in the unlabelled images {without_lines}, "
             "which are left out.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     return scenes
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import warnings
 from collections.abc import Callable
 from html import escape
 from threading import RLock
@@ -12,7 +11,8 @@ from typing import Any, NamedTuple
 import ipywidgets as widgets
 from IPython.display import DisplayHandle, display
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import collect_doubts
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.cell_output import (
     AGAIN,
@@ -70,16 +70,14 @@ class CorrectionPanel(LastingPanel):
         """Apply a correction; errors go to the status line, where the user sees them."""
         self._outcome = ""
         try:
-            with self._in_use, warnings.catch_warnings(record=True) as caught:
-                for category in SHOWN_WARNINGS:
-                    warnings.simplefilter("always", category)
+            with self._in_use, collect_doubts() as caught:
                 correct(*positions)
         except (ValueError, OSError) as error:
             self._refresh()
             self._status.value = in_red(error)
         else:
             # The last warning comes first, as it judges the finished result.
-            shown = [each.message for each in caught[::-1] if each.category in SHOWN_WARNINGS]
+            shown = [each.text for each in caught[::-1] if each.category in SHOWN_WARNINGS]
             doubts = list(dict.fromkeys(map(in_red, shown)))
             if len(doubts) > 1:
                 doubts.insert(0, f"<b>{len(doubts)} warnings:</b>")

@@ -31,8 +31,9 @@ from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
-from hyperspy_stereo.records.provenance import variable_name
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import watch_doubts
+from hyperspy_stereo.runtime.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
@@ -360,14 +361,14 @@ class Inspector(Editor):
     ) -> Inspector:
         """Apply a correction at some positions, and select the line that it has changed."""
         checked = [checked_position(position) for position in positions]
-        log = WarningLog()
-        change = correct(*checked)
-        if self._other_scan is not None:
-            change = self._other_scan.in_first_scan(change)
-        lines = changed_network(self.lines, change)
-        by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
-        warn_of_lost_vectors(self.lines, change)
-        log.added_to(lines, "edit")
+        with watch_doubts() as doubts:
+            change = correct(*checked)
+            if self._other_scan is not None:
+                change = self._other_scan.in_first_scan(change)
+            lines = changed_network(self.lines, change)
+            by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
+            warn_of_lost_vectors(self.lines, change)
+        add_doubts(lines, "edit", doubts)
         if by_hand is not None and lines.burgers is not None:
             if tool != "drag":
                 self._follow_depthless(lines, change)

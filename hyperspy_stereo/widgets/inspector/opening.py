@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import warnings
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.records.provenance import stereo_entry, variable_name
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.dislocation_map import DislocationMap
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.stereo_pair import StereoPair
@@ -39,12 +39,11 @@ def open_editor(pair: Any, lines: DislocationNetwork, path: str | Path | None) -
             "corrected with s.inspect(lines)."
         )
     if lines.refocused_image is not None:
-        warnings.warn(
+        report_doubt(
             "This editor shows two views of the light field, and takes the depth of a drawn "
             "line from them alone. s.inspect(lines) uses the whole scan, and "
             "lines.inspect(views) all segments.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     own, other = variable_name(lines, "lines"), variable_name(pair, "pair")
     return line_editor(lines, pair, f"{own}.edit({other})", path)

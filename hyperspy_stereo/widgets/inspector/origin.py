@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -12,7 +11,9 @@ from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.density import has_fitted_thickness
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, report_doubt, report_doubts
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.edit_file import EditFile
@@ -55,17 +56,16 @@ def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: 
     if are_shown:
         fact = "This scan shows the lines, but its image is not the one that they were found in"
     message = f"{fact}: check that they are not of another scan."
-    warnings.warn(message, AlignmentWarning, stacklevel=5)
+    report_doubt(message, AlignmentWarning)
 
 
 def check_on_cores(lines: DislocationNetwork, cores: ScanCores) -> None:
     """Warn of lines that may be of other segments than those whose volume is given."""
     if (fraction := _fraction_on_cores(lines, cores)) < MIN_FRACTION_ON_CORES:
-        warnings.warn(
+        report_doubt(
             f"These views show only {fraction:.0%} of the length of the lines: check that the "
             "lines are not of another area.",
             AlignmentWarning,
-            stacklevel=5,
         )
 
 
@@ -92,17 +92,16 @@ def lines_of_earlier_file(
             f"{EARLIER_COMMIT}; pip install .), run the same cell there, and keep its result by "
             'editor.lines.save("corrected.npz"). Load that here, and inspect it with a new file.'
         )
-    log = WarningLog()
-    warnings.warn(
+    doubt = Doubt(
         f"The corrections in {name} were made on other lines than these. The inspector has those "
         f'lines, traced again with the weights "{EARLIER_WEIGHTS}". To correct the new lines '
         "instead, give another file.",
         AlignmentWarning,
-        stacklevel=5,
     )
+    report_doubts([doubt])
     if lines.foil_thickness_error is not None and not has_fitted_thickness(lines):
         earlier.set_foil_thickness(lines.foil_thickness, lines.foil_thickness_error)
-    return log.added_to(earlier, "edit")
+    return add_doubts(earlier, "edit", [doubt])
 
 
 def _fraction_on_cores(lines: DislocationNetwork, cores: ScanCores) -> float:

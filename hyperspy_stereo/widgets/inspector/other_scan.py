@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,7 +19,7 @@ from hyperspy_stereo.lines.series.poses import (
     scan_poses,
 )
 from hyperspy_stereo.lines.series.record import find_scan
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -96,8 +95,7 @@ def other_scan_of(
         if lines.n_lines:
             sign = 1 if moved_points(pose, lines.points_in_scan)[:, 2].mean() > 0 else -1
     settings = ScanReading(scan, {}).with_network_of(lines).settings
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", ImageQualityWarning)  # the series has given them already
+    with collect_doubts():  # the series has given them already
         own = scan.reconstruct(defocus_sign=sign, show_progressbar=show_progressbar, **settings)
     if own.units != lines.units:
         own = own.rescale(units=lines.units)

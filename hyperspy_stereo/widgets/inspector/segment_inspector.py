@@ -11,7 +11,7 @@ from hyperspy_stereo.geometry.affine import affine_scale, as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.focal_series import FocalSeries
 from hyperspy_stereo.lines.record.source_images import in_scan_frame
-from hyperspy_stereo.records.provenance import stereo_entry, variable_name
+from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.light_field import stored_volume

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -33,9 +32,10 @@ from hyperspy_stereo.lines.series.record import (
     series_of,
 )
 from hyperspy_stereo.lines.series.verdicts import overruled
-from hyperspy_stereo.records.provenance import stereo_entry, variable_name
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.series.by_hand import registering, restoring
 from hyperspy_stereo.series.by_hand.marking import TracedLines
 from hyperspy_stereo.series.by_hand.outlining import narrow_area
@@ -394,12 +394,11 @@ class SeriesInspector(Inspector):
         self.drag(point, [*point[:2], depths[0] + fraction * (depths[1] - depths[0])])
         miss = np.linalg.norm(shift - np.clip(fraction, 0, 1) * course)
         if miss > MAX_MISS_PX * self._seen.view_geometry.scan_step:
-            warnings.warn(
+            report_doubt(
                 f"The second position is {miss:.3g} {self.lines.units} from where the first can "
                 "appear, so they are not the same point, and the new depth is probably wrong. "
                 "undo() takes it back.",
                 ImageQualityWarning,
-                stacklevel=2,
             )
         return self
 
@@ -501,12 +500,11 @@ def _warn_of_worse_match(lines: DislocationNetwork) -> None:
     before, after = np.array([record.explained_before, record.explained], float)
     worst = int(np.nan_to_num(before - after).argmax())
     if before[worst] - after[worst] > MAX_LOSS:
-        warnings.warn(
+        report_doubt(
             f"The match under g = {scan_names(lines)[worst]} has fallen from {before[worst]:.0%} "
             f"to {after[worst]:.0%}. Look at the difference there: a line may be missing, or at a "
             "wrong depth.",
             ImageQualityWarning,
-            stacklevel=4,
         )
 
 

@@ -26,7 +26,7 @@ from hyperspy_stereo.lines.series.verdicts import (
     overruled,
     remaining_vectors,
 )
-from hyperspy_stereo.records.summaries import (
+from hyperspy_stereo.runtime.summaries import (
     describe_explained,
     format_explained,
     format_with_error,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from functools import partial
 from html import escape
@@ -15,7 +14,8 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected
 from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
-from hyperspy_stereo.records.warning_classes import AlignmentWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, CorrectionPanel, Tool
 from hyperspy_stereo.widgets.editing.edit_file import Edit
@@ -205,7 +205,7 @@ class MicrographEditor(CorrectionPanel):
             codes = ", ".join(edit.code for edit in self._unused)
             doubts.append(f"Not applied, but kept in {file.path.name}: {codes}.")
         for doubt in doubts:
-            warnings.warn(doubt, AlignmentWarning, stacklevel=4)
+            report_doubt(doubt, AlignmentWarning)
         self._file, self._before = file, self._state
         self.lines = self._measurement.measure(self._state, self.history)
 

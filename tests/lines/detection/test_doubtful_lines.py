@@ -6,7 +6,7 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo import DislocationMap, Micrograph
 from hyperspy_stereo.lines.detection.trust import warnings_for
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.recipe.strained import strained_scene
 
 

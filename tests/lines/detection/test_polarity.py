@@ -8,7 +8,7 @@ from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.recipe.strained import strained_scene
 
 

@@ -6,7 +6,7 @@ import pytest
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.lines.fit import refined_network
 from hyperspy_stereo.lines.fit.refined_network import steadied
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 
 def test_a_fit_that_knows_less_than_the_match_gives_way():

@@ -11,7 +11,7 @@ from skimage.io import imsave
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector_weights import calibrated
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector import adapting, examples, masking, refitting
 from hyperspy_stereo.training.detector.config import DetectorConfig

@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 
 from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
@@ -15,7 +13,8 @@ from hyperspy_stereo.lines.density import MISSED_INVISIBLE
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 # Relative standard deviations of the thickness, with and without texture on the entrance face.
 THICKNESS_ERRORS = {True: 0.04, False: 0.12}
@@ -55,11 +54,10 @@ def warn_if_poor(network: LineSet) -> bool:
     """Warn if much of a network may be missing or wrong; return whether it is."""
     is_poor = SeriesMetadata(network).quality < POOR_QUALITY
     if is_poor:
-        warnings.warn(
+        report_doubt(
             "Much of the length may be missing from these scans, or at a wrong depth. Check the "
             "crystal and the beam energy, and look at the difference in network.inspect(scans). A "
             "further strong reflection or a higher dose would help.",
             ImageQualityWarning,
-            stacklevel=3,
         )
     return is_poor

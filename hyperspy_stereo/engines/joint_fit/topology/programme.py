@@ -13,8 +13,9 @@ from scipy import sparse
 from scipy.optimize import Bounds, LinearConstraint, milp
 
 from hyperspy_stereo.engines.joint_fit.topology.meetings import Meeting
-from hyperspy_stereo.records.warning_classes import RecordedWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.solvers import SolverError
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 TOLERANCE = 1e-6
 MAX_NODES = 2000  # of the branching; a limit of time would make results depend on the load
@@ -72,7 +73,7 @@ def _minimise(
         if result.x is None:
             continue
         if is_integer and number == len(attempts):
-            warn_user(
+            report_doubt(
                 "HiGHS found no best way to link the lines, and the first consistent one was "
                 "taken. Lines may be missing: compare the result with its images by inspect().",
                 RecordedWarning,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -45,7 +44,8 @@ from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 NO_ANCHORS = np.zeros((0, 3))
 MIN_DRAWN_PX = 3.0
@@ -338,4 +338,4 @@ def _warn(network: LineSet, number: int, fact: str) -> None:
     label = with_new_labels(labels_of(network), network.n_lines + 1)[number]
     pane = "section" if has_depths(network) else "crops"
     message = f"Line {label}: {fact} Look at its {pane}; undo() takes the correction back."
-    warnings.warn(message, ImageQualityWarning, stacklevel=6)
+    report_doubt(message, ImageQualityWarning)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from itertools import combinations
 from typing import NamedTuple
@@ -31,8 +30,9 @@ from hyperspy_stereo.engines.multiview.notes.settings import (
     fits_as_noted,
     settings_of,
 )
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import one_blas_thread
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import nearest_zone_axis
 
 MIN_STEREO_ANGLE_DEG = 3.0
@@ -258,12 +258,11 @@ def _warn_of_close_pairs(indexing: Indexing, notes: Notes) -> None:
     for first, second in np.argwhere(np.triu(is_same_g, 1)):
         # Small steps are in order within a series that has wider ones.
         if angles[first, is_same_g[first]].max() < MIN_STEREO_ANGLE_DEG:
-            warnings.warn(
+            report_doubt(
                 f"{notes.names[first]} and {notes.names[second]} have the same reflection and are "
                 f"only {angles[first, second]:.1f}° apart, so that the second adds no depth. Check "
                 "their holder angles; about 15° along the Kikuchi band is best.",
                 CalibrationWarning,
-                stacklevel=3,
             )
 
 
@@ -282,7 +281,7 @@ def _check_holder(
         has_two_zones |= np.linalg.matrix_rank(notes.g) == 3
         return bool(has_two_zones and not fits_reversed), False
     if fits_reversed:
-        warnings.warn(
+        report_doubt(
             "The signs of the indices contradict the holder, and three causes fit alike. The "
             "holder's sense is reversed, and the network mirrored: "
             f"{mistakes.holder_argument(notes, -1, -1)}. Or every arrow is reversed, as by a "
@@ -290,7 +289,6 @@ def _check_holder(
             "any one of the three silences this warning, but does not show that it was the cause: "
             "see 'The mirror image and the sign of g' in the manual.",
             CalibrationWarning,
-            stacklevel=3,
         )
     return False, fits_reversed
 
@@ -318,11 +316,10 @@ def _check_arrows(best: Indexing, settings: list[Setting], notes: Notes, crystal
                 f"The arrow of {names} seems to be reversed: {fact} Add 180° to its g_azimuth, or "
                 "reverse the sign of its g if the opposite reflection was excited."
             )
-        warnings.warn(
+        report_doubt(
             f"{fact} They are taken for g and -g. If the same reflection was excited in both, add "
             "180° to one g_azimuth: the signs of the Burgers vectors depend on it.",
             CalibrationWarning,
-            stacklevel=3,
         )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
@@ -22,7 +21,8 @@ from hyperspy_stereo.engines.multiview.reconstruction import (
 from hyperspy_stereo.engines.multiview.recorded import ImageSet
 from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.records.warning_classes import AlignmentWarning, CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, CalibrationWarning
 
 NOMINAL_FIELD_NM = 1400.0  # of images without a pixel size
 NOMINAL_MAX_PIXEL_NM = 3.5
@@ -58,20 +58,18 @@ def lay_out_views(
     elif unplaced := [index for index in range(len(names)) if index not in maps]:
         for index in unplaced:
             maps[index] = _map_beside(detected.views, maps)
-        warnings.warn(
+        report_doubt(
             f"{', '.join(names[index] for index in unplaced)} cannot be registered to the other "
             "images. The lines there are kept as seen in that image alone: they get no Burgers "
             f"vector, and do not count in the density. {PLACEMENT_ADVICE}",
             CalibrationWarning,
-            stacklevel=4,
         )
     if unsure:
-        warnings.warn(
+        report_doubt(
             f"The registration of {', '.join(names[index] for index in unsure)} rests on few "
             "features, and a wrong registration makes lines seem invisible. Check it in "
             "plot_scans(), or click three points in mark_points().",
             AlignmentWarning,
-            stacklevel=4,
         )
     used = np.array(list(maps))
     views = [detected.views[index] for index in used]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import NamedTuple
 
 import numpy as np
@@ -13,7 +12,8 @@ from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.verdicts import group_reflections
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 # Log odds of the verdicts that speak against the best candidate of a line:
 MIN_SUSPECT_MISFIT = 1.5
@@ -83,11 +83,10 @@ def warn_of_foreign_lines(network: LineSet) -> None:
     lengths = np.linalg.norm(uvw @ frame.cell, axis=1)
     of_each_kind = np.unique(np.isclose(lengths[:, None], lengths, rtol=1e-3).argmax(axis=1))
     examples = " and ".join(map(frame.vector_label, uvw[of_each_kind]))
-    warnings.warn(
+    report_doubt(
         f"{fraction:.0%} of the length of the lines fits none of the candidate Burgers vectors of "
         f"{frame.name}, which are of the kinds {examples}. The other lines may fit by chance, so "
         "that their vectors are uncertain too. Check the crystal and the indices of each g, and "
         "look at plot_evidence(): partials and superdislocations can also be the cause.",
         CalibrationWarning,
-        stacklevel=3,
     )

@@ -7,8 +7,6 @@ Such lines also run side by side, so that one often gets the verdict of its neig
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.polylines import normalise
@@ -16,7 +14,8 @@ from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, MIN_VISIBLE_G_DOT_B, SHOWN, Verdict
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MAX_THREADING_ANGLE_DEG = 35.0  # between a line and the c axis
 MIN_THREADING_FRACTION = 0.5  # of the length of all lines with depths
@@ -66,10 +65,9 @@ def pool_classes(
 def warn_of_threading_lines(network: LineSet) -> None:
     """Say why lines have only their class."""
     if SeriesMetadata(network).are_lines_threading:
-        warnings.warn(
+        report_doubt(
             "Most lines thread the crystal along its c axis, where the invisibility criterion "
             "rarely tells the vectors of one class apart. So <a> and <c+a> lines get only their "
             "class: see class_table().",
             ImageQualityWarning,
-            stacklevel=3,
         )

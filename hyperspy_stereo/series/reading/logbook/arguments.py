@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import os
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -13,8 +12,9 @@ from typing import Any
 from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import set_step
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, defer_warnings
+from hyperspy_stereo.runtime.doubts import collect_doubts, report_doubt
+from hyperspy_stereo.runtime.provenance import sources_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
 from hyperspy_stereo.series.reading.logbook import tilt_stacks
 from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, draft_notes, draft_patterns
@@ -66,18 +66,17 @@ def warn_of_unused_option(option: str, value: Any, column: str, cells: Sequence[
     """Warn if a value for all images gives way to other values in a column of the notes."""
     others = [cell for cell in cells if cell is not None and cell != value]
     if value is not None and others:
-        warnings.warn(
+        report_doubt(
             f"{option} is {value}, but holds only for rows without a value. {len(others)} of "
             f"{len(cells)} rows of the acquisition table have another value, such as {others[0]}, "
             f"which is used. Change or delete their column {column!r}.",
             CalibrationWarning,
-            stacklevel=3,
         )
 
 
 def open_images(sources: Any) -> list[Any]:
     """Return the signals of a series once more, from their list, their folder or their table."""
-    with defer_warnings():  # the series has given them
+    with collect_doubts():  # the series has given them
         return [open_row(*each) for each in zip(*_pair_with_rows(sources, None), strict=True)]
 
 
@@ -100,10 +99,9 @@ def open_row(source: Any, row: NotesRow, scan_shape: Sequence[int] | None = None
         (tags.read_convergence_angle(signal), row.convergence_angle, "mrad"),
     ):
         if stated and typed and not math.isclose(stated, typed, rel_tol=ENERGY_TOLERANCE):
-            warnings.warn(
+            report_doubt(
                 f"{name} states {stated:g} {unit}, and the given {typed:g} {unit} are used.",
                 CalibrationWarning,
-                stacklevel=2,
             )
     signal = signal._deepcopy_with_new_data(signal.data)
     for key, value in metadata.items():
@@ -209,11 +207,10 @@ def _read_rows(folder: Path | None, notes: Any) -> list[NotesRow]:
     listed = dict.fromkeys(
         row.place + (f" with {row.pattern.name}" if row.pattern else "") for row in rows
     )
-    warnings.warn(
+    report_doubt(
         f"{folder} has no notes.csv, so all its images are taken: {', '.join(listed)}. For a table "
         f'that you can change, run: hyperspy-stereo series "{folder}"',
         CalibrationWarning,
-        stacklevel=2,
     )
     return rows
 

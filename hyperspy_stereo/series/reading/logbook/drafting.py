@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -10,7 +9,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from natsort import natsorted
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook import opening, tilt_stacks
 from hyperspy_stereo.series.reading.logbook.pairing import Recording, is_pattern, pair_patterns
 from hyperspy_stereo.series.reading.logbook.strays import find_strays
@@ -100,7 +100,7 @@ def _read_folder(
 
 
 def _warn_of_left_out(path: Path, reason: str) -> None:
-    warnings.warn(f"{path.name} is left out: {reason}", CalibrationWarning, stacklevel=3)
+    report_doubt(f"{path.name} is left out: {reason}", CalibrationWarning)
 
 
 def _list_files(folder: Path) -> list[Path]:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
-import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.optics import describe_optics, list_changes, name_illumination
 from hyperspy_stereo.series.reading.pixels import check_kind
 from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
@@ -49,11 +49,10 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: OperatorNotes) -> di
         return {}
     _check_scan_rotation(record, read_scan_rotation(first), list(reused))
     if "pattern_rotation" in reused and record.are_patterns_flipped:
-        warnings.warn(
+        report_doubt(
             "The patterns of the earlier series were mirrored against its images. Only tilts about "
             "two axes show that again. With one axis, reverse the rows of each pattern first.",
             CalibrationWarning,
-            stacklevel=2,
         )
     return reused
 
@@ -66,21 +65,19 @@ def _check_optics(record: SeriesMetadata, present: dict[str, Any]) -> bool:
     old_illumination = earlier.get("illumination") or name_illumination(record.mode)
     if illumination and old_illumination and illumination != old_illumination:
         if "illumination" in earlier:
-            warnings.warn(
+            report_doubt(
                 f"The earlier series was recorded in {old_illumination}, and this one in "
                 f"{illumination}, which has other directions. So microscope is not used. "
                 f"{ASK_FOR_CALIBRATION}",
                 CalibrationWarning,
-                stacklevel=3,
             )
             return False
         changes.append(f"the images were taken for {old_illumination}, and are {illumination}")
     if changes:
-        warnings.warn(
+        report_doubt(
             f"The calibration of the earlier series is used, but {'; '.join(changes)}. If that "
             f"rotates the images by 180°, depths and signs are reversed. {ASK_FOR_CALIBRATION}",
             CalibrationWarning,
-            stacklevel=3,
         )
     return True
 
@@ -95,9 +92,8 @@ def _check_scan_rotation(record: SeriesMetadata, present: float | None, names: l
             f"the specimen clockwise in the image, and give {' and '.join(names)} instead."
         )
     if (earlier is None) != (present is None):
-        warnings.warn(
+        report_doubt(
             f"The earlier series gives {values}, but only one of the two series states a scan "
             "rotation. That holds only for the same camera, or the same rotation of the scan.",
             CalibrationWarning,
-            stacklevel=3,
         )

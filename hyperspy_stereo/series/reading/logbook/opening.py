@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -13,9 +12,10 @@ from hyperspy.signals import BaseSignal, Signal2D
 from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_previews
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.records.provenance import name_sources, sources_of
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
 from hyperspy_stereo.runtime.cluster import choose_reading_scheduler
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import name_sources, sources_of
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.series.reading.logbook.frames import average_frames
 from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     is_tilt_series,
@@ -111,11 +111,10 @@ def _choose_data_set(signals: list[Any], detector: str | None, mode: str | None)
         if detector.isdecimal() and 1 <= int(detector) <= len(images):
             return images[int(detector) - 1]
     elif (default := find_default_detector(images, mode)) is not None:
-        warnings.warn(
+        report_doubt(
             f"Of the images {', '.join(sorted(names))} in a file, {name_detector(default)} is "
             "used. The column 'detector' of the acquisition table chooses another.",
             ImageQualityWarning,
-            stacklevel=3,
         )
         return default
     listed = ", ".join(f"{number}: {name}" for number, name in enumerate(names, 1))
@@ -143,11 +142,10 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
             "frame a row of the acquisition table, with its number in the column 'frame'. In "
             "Python, one frame is s.inav[0]."
         )
-    warnings.warn(
+    report_doubt(
         f"The {count} frames of a file are aligned and averaged. The column 'frame' of the "
         "acquisition table chooses a single one.",
         ImageQualityWarning,
-        stacklevel=3,
     )
     if image._lazy:
         image.compute(show_progressbar=False, scheduler=choose_reading_scheduler(image.data))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -11,7 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.files.axes import is_reciprocal
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.pixels import (
     has_pixel_size,
     image_axes,
@@ -74,11 +74,10 @@ def pair_patterns(images: Sequence[Recording], patterns: Sequence[Recording]) ->
         (lone, "No image has the tilt or the name of the patterns"),
     ):
         if names:
-            warnings.warn(
+            report_doubt(
                 f"{cause} {', '.join(names)}. To use them, enter them in the column 'pattern' of "
                 "the acquisition table.",
                 CalibrationWarning,
-                stacklevel=2,
             )
     return paired
 

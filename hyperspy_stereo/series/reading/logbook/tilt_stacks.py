@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.files.text_table import decoded
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.conditions import has_energy
 from hyperspy_stereo.series.reading.pixels import MAX_IMAGES, has_pixel_size
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
@@ -42,11 +42,10 @@ def read_side_files(stack: Signal2D, path: Path) -> None:
         stack.metadata.set_item(ALPHA, np.array(fitting[0]))
     elif angles:
         counts = ", ".join(f"{file.name} has {len(each)}" for file, each in angles.items())
-        warnings.warn(
+        report_doubt(
             f"{path.name} has {n_frames} frames, but of the tilt angles {counts}. These angles are "
             "not used: correct that file, or give each frame a row of the acquisition table.",
             CalibrationWarning,
-            stacklevel=2,
         )
 
 
@@ -86,11 +85,10 @@ def choose_frames(stack: Signal2D, name: str) -> list[int]:
     assert tilts is not None
     step = -(-len(tilts) // MAX_IMAGES)
     if step > 1:
-        warnings.warn(
+        report_doubt(
             f"{name} has {len(tilts)} frames, of which one in {step} is used: small steps of tilt "
             "add little. The column 'frame' of the acquisition table chooses others.",
             CalibrationWarning,
-            stacklevel=2,
         )
     by_tilt = np.argsort(tilts[:, 0], kind="stable")
     return sorted(by_tilt[::step].tolist())

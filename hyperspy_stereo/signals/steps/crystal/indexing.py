@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
@@ -18,8 +17,9 @@ from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, watch_doubts
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
@@ -73,13 +73,14 @@ def accept_solution(
     scan: Signal2D, hints: Hints, solution: Solution, is_right_lattice: bool = False
 ) -> None:
     """Record an indexing of the mean pattern, and warn of what is doubtful in it."""
-    log, material = WarningLog(), solution.reflectors.crystal
-    is_doubted = not is_right_lattice and doubt_lattice(scan, solution)
-    if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
-        _warn_of_doubts(scan, material, hints, solution)
-    _write_solution(scan, hints, solution, is_doubted)
-    calibrating.correct_band(scan, MeasuredLattice.of_scan(scan))
-    log.recorded_in(scan, "calibrate_crystal")
+    material = solution.reflectors.crystal
+    with watch_doubts(name_subject(scan)) as doubts:
+        is_doubted = not is_right_lattice and doubt_lattice(scan, solution)
+        if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
+            _warn_of_doubts(scan, material, hints, solution)
+        _write_solution(scan, hints, solution, is_doubted)
+        calibrating.correct_band(scan, MeasuredLattice.of_scan(scan))
+    add_doubts(scan, "calibrate_crystal", doubts, replaces=True)
 
 
 def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
@@ -223,53 +224,50 @@ def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
         return False
     reflectors, fit = better
     packing = reflectors.crystal.name
-    warnings.warn(
-        Doubt.REFLECTION_CONTRADICTED.flag(
-            f"The crystal does not seem to be {material.name}: its lattice explains "
-            f"{solution.explained:.0%} of the contrast of the Bragg lines, and {packing} explains "
-            f"{fit.explained:.0%}. Orientation and indices would be wrong, and refine() gives no "
-            "Burgers vectors. Give the "
-            f"name or the .cif file of the right phase; built in as {packing} are "
-            f"{', '.join(presets_packed_as(packing))}."
-        ),
+    report_doubt(
+        f"The crystal does not seem to be {material.name}: its lattice explains "
+        f"{solution.explained:.0%} of the contrast of the Bragg lines, and {packing} explains "
+        f"{fit.explained:.0%}. Orientation and indices would be wrong, and refine() gives no "
+        "Burgers vectors. Give the "
+        f"name or the .cif file of the right phase; built in as {packing} are "
+        f"{', '.join(presets_packed_as(packing))}.",
         CalibrationWarning,
-        stacklevel=4,
+        DoubtCode.REFLECTION_CONTRADICTED,
     )
     return True
 
 
 def _warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
     """Warn if the hints or the convergence angle are contradicted, or a rival fits as well."""
-    messages = []
     best = _described(solution, solution.best, hints)
     if solution.contradicts_hints:
-        messages.append(
+        report_doubt(
             f"The mean pattern does not fit the given g and zone axis. It shows {best}, which is "
-            "used: check them, and the crystal."
+            "used: check them, and the crystal.",
+            CalibrationWarning,
         )
     if solution.rivals:
         rival = solution.rivals[0]
         angle = nearest_setting(material, rival.matrix, solution.best.matrix)[1]
-        messages.append(
-            Doubt.REFLECTION_CONTRADICTED.flag(
-                f"The orientation is unsure: {best} is used, but "
-                f"{_described(solution, rival, hints)}, which is rotated by {angle:.0f}°, fits "
-                "nearly as well. Indices may be wrong, and refine() gives no Burgers vectors. "
-                f"{_what_would_settle(solution, rival, hints)}"
-            )
+        report_doubt(
+            f"The orientation is unsure: {best} is used, but "
+            f"{_described(solution, rival, hints)}, which is rotated by {angle:.0f}°, fits "
+            "nearly as well. Indices may be wrong, and refine() gives no Burgers vectors. "
+            f"{_what_would_settle(solution, rival, hints)}",
+            CalibrationWarning,
+            DoubtCode.REFLECTION_CONTRADICTED,
         )
     if not is_usual_scale(solution.best.scale) and not solution.has_few_lines:
         given = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         fitted = given * solution.best.scale
         has_excuse = any(is_usual_scale(rival.scale) for rival in solution.rivals)
         suspects = "orientation, crystal" if has_excuse else "crystal"
-        messages.append(
+        report_doubt(
             f"The Bragg lines give a convergence semi-angle of {fitted:.1f} mrad, not {given:.3g}, "
             f"so that all depths are {fitted / given:.2f} times their true size. Unless {suspects} "
-            f"or beam energy is wrong, call calibrate_disc({fitted:.1f}) and reconstruct again."
+            f"or beam energy is wrong, call calibrate_disc({fitted:.1f}) and reconstruct again.",
+            CalibrationWarning,
         )
-    for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=5)
 
 
 def _names(solution: Solution, fit: Fit, hints: Hints) -> tuple[list[int], list[int], float]:

@@ -6,7 +6,6 @@ The metadata keep it on the detector, so that it follows every later change of r
 from __future__ import annotations
 
 import json
-import warnings
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -20,8 +19,8 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt, report_doubts
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.indexing.hints import MAX_LINE_DISTANCE_RAD, band_reflection, unit
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.scan.indexing.search import is_usual_scale
@@ -39,10 +38,12 @@ if TYPE_CHECKING:
 # error of the scan rotation.
 MAX_TILT_ERROR_DEG, MAX_AZIMUTH_ERROR_DEG = 4.0, 12.0
 MAX_MISTAKE_ERROR_DEG = 20.0  # that is left once a usual mistake is undone
-FLIP_UNKNOWN = Doubt.FLIP_UNKNOWN.flag(
+FLIP_UNKNOWN = Doubt(
     "It is not known whether the detector is mirrored against the scan, and this scan does not "
     "show it. If it is, every sign of b is reversed, and Miller indices are those of a mirror "
-    "image. Measure it once on a calibration specimen, and give calibrate_rotation(scan_flip=...)."
+    "image. Measure it once on a calibration specimen, and give calibrate_rotation(scan_flip=...).",
+    CalibrationWarning,
+    DoubtCode.FLIP_UNKNOWN,
 )
 
 
@@ -124,7 +125,7 @@ def hand_on_crystal(scan: Signal2D, views: Signal2D, rotation: float, flip: bool
 def warn_of_unknown_flip(scan: Signal2D) -> None:
     """Warn if the flip of the detector was neither given nor measured."""
     if scan_state.flip_source(scan) == "assumed":
-        warn_user(FLIP_UNKNOWN, CalibrationWarning)
+        report_doubts([FLIP_UNKNOWN])
 
 
 def checked_foil(
@@ -137,14 +138,12 @@ def checked_foil(
     lattice = _measure_lattice(scan, typed)
     if lattice is None:
         if typed.azimuth == 0 and typed.tilt == (0, 0):
-            warnings.warn(
-                Doubt.G_UNCHECKED.flag(
-                    "The azimuth of g is 0, which is its default, and the mean pattern could not "
-                    "be indexed to check it. If g points the other way, every sign of b is "
-                    "reversed."
-                ),
+            report_doubt(
+                "The azimuth of g is 0, which is its default, and the mean pattern could not "
+                "be indexed to check it. If g points the other way, every sign of b is "
+                "reversed.",
                 CalibrationWarning,
-                stacklevel=4,
+                DoubtCode.G_UNCHECKED,
             )
         return typed, False
     to_scan = detector_to_scan(rotation, flip)
@@ -162,22 +161,19 @@ def checked_foil(
     cause, foil = _undo_mistake(scan, typed, measured, to_scan, band_azimuth)
     scale = lattice.convergence_angle / scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
     if lattice.has_rivals or not is_usual_scale(scale):
-        warnings.warn(
-            Doubt.REFLECTION_CONTRADICTED.flag(
-                "The mean pattern does not confirm the given orientation, which is kept, because "
-                f"the indexing is unsure. It suggests that {cause} The lines get no Burgers "
-                f"vectors: compare the match with that of {foil!r}."
-            ),
+        report_doubt(
+            "The mean pattern does not confirm the given orientation, which is kept, because "
+            f"the indexing is unsure. It suggests that {cause} The lines get no Burgers "
+            f"vectors: compare the match with that of {foil!r}.",
             CalibrationWarning,
-            stacklevel=4,
+            DoubtCode.REFLECTION_CONTRADICTED,
         )
         return typed, False
     calibrating.correct_band(scan, lattice)
-    warnings.warn(
+    report_doubt(
         f"The mean pattern contradicts the given orientation: {cause} It shows {foil!r}, which is "
         "used. s.calibrate_crystal(crystal).refine(lines) needs no orientation.",
         CalibrationWarning,
-        stacklevel=4,
     )
     return foil, True
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import WarningLog
+from hyperspy_stereo.runtime.doubt_records import records_doubts
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.signals import checks
@@ -185,10 +185,10 @@ def is_deferred(maps: ViewStack) -> bool:
     return maps._origin is not None and isinstance(maps._origin.source, Detection)
 
 
+@records_doubts("detect_dislocations")
 def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
     """Return a deferred map in memory, with its volume and with all changes since."""
     assert maps._origin is not None
-    log = WarningLog()
     ancestry.check_files(maps)
     whole = maps._origin.source.run(show_progressbar)
     is_unchanged = source_of(maps) is not None
@@ -211,7 +211,7 @@ def compute_map(maps: ViewStack, show_progressbar: bool | None) -> ViewStack:
             record.set_item(name, value)
     if result.metadata.has_item(VOLUME):
         record.Volume.add_dictionary(frame)
-    return log.added_to(result, "detect_dislocations")
+    return result
 
 
 def _adopt_geometry(maps: ViewStack, computed: ViewStack) -> None:

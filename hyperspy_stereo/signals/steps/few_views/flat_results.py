@@ -5,13 +5,12 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
@@ -78,5 +77,4 @@ def _advise_on_detectors(views: ViewStack, n_segments: int) -> str:
 
 
 def _warn(fact: str, remedy: str) -> None:
-    message = Doubt.NEARLY_FLAT.flag(f"{HARDLY_BETTER}: {fact}. {remedy}")
-    warnings.warn(message, ImageQualityWarning, stacklevel=5)
+    report_doubt(f"{HARDLY_BETTER}: {fact}. {remedy}", ImageQualityWarning, DoubtCode.NEARLY_FLAT)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -10,7 +9,8 @@ import numpy as np
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.lines.record.source_images import SourceImages
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
@@ -45,12 +45,11 @@ def shown_cores(maps: ViewStack) -> CoreVolume | None:
             return cores
         corner = as_affine(maps._frame(*VOLUME_FRAME))[:, 2]
         return cores.cropped(corner, np.array(maps.axes_manager.signal_shape))
-    warnings.warn(
+    report_doubt(
         "This map was changed after detect_dislocations(), so its lines are matched in its two "
         "views, which is less accurate than the depths that were found with them. To keep those, "
         "reconstruct the unchanged map, and correct its lines in the inspector.",
         ImageQualityWarning,
-        stacklevel=4,
     )
     return None
 

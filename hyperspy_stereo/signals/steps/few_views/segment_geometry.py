@@ -7,14 +7,10 @@ from enum import StrEnum, auto
 import numpy as np
 
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    warn_user,
-)
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt, report_doubts
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images
 from hyperspy_stereo.scan.segments import amplifiers
 from hyperspy_stereo.scan.segments.orders import (
@@ -44,15 +40,19 @@ MIN_SEGMENTS_FOR_BAND = 8  # with fewer, the likeness of opposite segments tells
 MAX_DEAD_FRACTION = 0.25  # of the segments
 MAX_BLANK_CORRELATION, MIN_CLEAR_CORRELATION = 0.03, 0.2  # of neighbouring rows of an image
 MIN_LEAD = 2.0  # in significant differences, to overrule a rotation or to tell the focus's side
-SIDE_UNKNOWN = Doubt.FOCUS_SIDE_UNKNOWN.flag(
+SIDE_UNKNOWN = Doubt(
     "The depth may be mirrored: the images fit this rotation of the detector and the opposite one "
     "alike. Give from_segments(defocus_sign=1) if the specimen lies beyond the focus of the probe "
-    "(overfocus), and -1 if it lies before it."
+    "(overfocus), and -1 if it lies before it.",
+    CalibrationWarning,
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
 )
-SEEMS_UNDERFOCUSED = Doubt.FOCUS_SIDE_UNKNOWN.flag(
+SEEMS_UNDERFOCUSED = Doubt(
     "The depth may be mirrored: with the given azimuths, the specimen lies before the focus. If it "
     "does (underfocus), give from_segments(defocus_sign=-1); otherwise the azimuths are off by "
-    "180°, which defocus_sign=1 corrects."
+    "180°, which defocus_sign=1 corrects.",
+    CalibrationWarning,
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
 )
 OF_SEGMENTS = INCIDENCE, OUTLINES  # the metadata that say where each segment lies
 
@@ -133,7 +133,7 @@ def with_true_polarity(views: ViewStack) -> ViewStack:
         return views
     if not amplifiers.are_inverted(views.data[:, : 2 * MAX_SIDE_PX, : 2 * MAX_SIDE_PX]):
         return views
-    warn_user(
+    report_doubt(
         "The images of the segments are inverted: their noise is larger where they are darker. "
         "Their negatives are used. Check the polarity of the amplifiers, or of the export.",
         ImageQualityWarning,
@@ -229,13 +229,14 @@ def _apply(
     else:
         needs_side, rotation = False, 0.0
         if sign is None and expects_overfocus and side < -MIN_LEAD:
-            _warn(SEEMS_UNDERFOCUSED)
+            report_doubts([SEEMS_UNDERFOCUSED])
     if not changes:
         return _rearranged(views, np.arange(views.n_views), 0.0, Source.CONFIRMED)
     corrected = _rearranged(views, arrangement.order, rotation, Source.CORRECTED)
-    _warn(
+    report_doubt(
         f"The images do not fit the given azimuths and radii: {' and '.join(changes)}. "
-        f"{_describe(corrected)} To keep yours, give from_segments(check_geometry=False)."
+        f"{_describe(corrected)} To keep yours, give from_segments(check_geometry=False).",
+        CalibrationWarning,
     )
     if needs_side:
         _warn_of_side(arrangement, sign)
@@ -277,17 +278,18 @@ def _describe(views: ViewStack) -> str:
 
 def _warn_of_measurement(views: ViewStack, arrangement: Arrangement, sign: int | None) -> None:
     if min(arrangement.significance, arrangement.rotation_lead) < 1 or arrangement.lead < 0.5:
-        _warn(
-            Doubt.ROTATION_UNCERTAIN.flag(
-                "The images hardly tell the rotation and the order of the segments, and the depths "
-                f"may be wrong. {_describe(views)} Focus further from the specimen, or give "
-                "from_segments(azimuths=...) from such a recording."
-            )
+        report_doubt(
+            "The images hardly tell the rotation and the order of the segments, and the depths "
+            f"may be wrong. {_describe(views)} Focus further from the specimen, or give "
+            "from_segments(azimuths=...) from such a recording.",
+            CalibrationWarning,
+            DoubtCode.ROTATION_UNCERTAIN,
         )
     elif changes := _name_new_orders(arrangement):
-        _warn(
+        report_doubt(
             "The images are not listed ring by ring from the centre, and from x towards y: "
-            f"{' and '.join(changes)}. {_describe(views)}"
+            f"{' and '.join(changes)}. {_describe(views)}",
+            CalibrationWarning,
         )
     _warn_of_side(arrangement, sign)
 
@@ -299,14 +301,14 @@ def _shows_side(arrangement: Arrangement) -> bool:
 
 def _warn_of_side(arrangement: Arrangement, sign: int | None) -> None:
     if sign is None:
-        _warn(SIDE_UNKNOWN)
+        report_doubts([SIDE_UNKNOWN])
     elif not _shows_side(arrangement):
-        _warn(
-            Doubt.FOCUS_SIDE_UNKNOWN.flag(
-                "The depth may be mirrored: the specimen lies too near the focus for defocus_sign "
-                "to decide the rotation of the detector. Give from_segments(azimuths=...) from a "
-                "recording with more defocus."
-            )
+        report_doubt(
+            "The depth may be mirrored: the specimen lies too near the focus for defocus_sign "
+            "to decide the rotation of the detector. Give from_segments(azimuths=...) from a "
+            "recording with more defocus.",
+            CalibrationWarning,
+            DoubtCode.FOCUS_SIDE_UNKNOWN,
         )
 
 
@@ -327,12 +329,9 @@ def _guess_band(views: ViewStack, images: np.ndarray, likeliest: float | None) -
 
 def warn_of_guessed_band(azimuth: float) -> None:
     """Say that the direction of the Kikuchi band was not given."""
-    _warn(
+    report_doubt(
         f"The Kikuchi band is taken to run at {azimuth:.0f}° in the images. That guess can be far "
         "off, which spoils the depths: give from_segments(kikuchi=...), the azimuth of g plus 90°, "
-        "or call calibrate_kikuchi() on the scan."
+        "or call calibrate_kikuchi() on the scan.",
+        CalibrationWarning,
     )
-
-
-def _warn(message: str) -> None:
-    warn_user(message, CalibrationWarning)

@@ -8,7 +8,8 @@ from typing import Any, NamedTuple
 import numpy as np
 from hyperspy.signals import BaseSignal
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.segments.titles import (
     find_quadrants,
     find_segments,
@@ -89,7 +90,7 @@ def warn_of_unsorted_quadrants(titles: Sequence[str], azimuths: Sequence[float])
     steps = np.diff(number_array(azimuths, "azimuths").ravel()[quadrants]) % 360
     is_listed_in_order = quadrants == sorted(quadrants)
     if not is_listed_in_order and not np.allclose(steps, 90):
-        warn_user(
+        report_doubt(
             f"The images are listed as {', '.join(titles)}, and get the azimuths in that order. If "
             "these are meant for A, B, C and D, sort the images, or give sectors=4 with them.",
             CalibrationWarning,
@@ -112,7 +113,7 @@ def sort_images(
         azimuths = azimuths if is_even else given[order]
         if is_even == is_even_if_moved or (is_even and not find_segments(titles)):
             fate = "are taken in that order" if is_even else "stay with their images"
-            warn_user(
+            report_doubt(
                 f"The images are sorted by their titles, as {', '.join(titles[n] for n in order)}, "
                 f"and the azimuths {fate}. To keep the order of your list, give the images' data.",
                 CalibrationWarning,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning.kept_disc import version_of
 from hyperspy_stereo.signals.steps import light_field, projecting
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
@@ -85,10 +85,9 @@ def scan_of(pair: ViewStack) -> WholeScan | None:
     else:
         fact = "This pair has lost its scan, as it does when it is saved or made into a new signal"
         remedy = "Begin with the scan, or save the map of detect_dislocations() instead,"
-    warnings.warn(
+    report_doubt(
         f"{fact}, so its depths come from two views alone, and are less accurate. {remedy} to use "
         'all views; virtual_stereo("pair") asks for two.',
         ImageQualityWarning,
-        stacklevel=6,
     )
     return None

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
-
 import numpy as np
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
@@ -13,7 +11,8 @@ from hyperspy_stereo.lines.detection.finding import ImageLines
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
 from hyperspy_stereo.lines.detection.trust import warnings_for
 from hyperspy_stereo.neural.tiles import binned, binned_maximum
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns
 # Lines that are this wide for their image, and show only at such a scale, may be something else.
@@ -42,7 +41,7 @@ def warn_of_lines(
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
         named = ", ".join(str(number) for number in numbers)
-        warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=6)
+        report_doubt(f"view {named}: {reason}", ImageQualityWarning)
 
 
 def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[str]:
@@ -96,22 +95,21 @@ def _judge_removed(lines: ImageLines) -> list[str]:
     ]
 
 
-def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:
+def rows_without_strips(views: np.ndarray) -> slice:
     """Rows of (V, H, W) that show the specimen; warns of others."""
     strips = np.any([data_strips(fill_missing(view)) for view in views], axis=0)
     rows = picture_rows(strips[:, None])
-    warn_of_strips(rows, len(strips), stacklevel + 1)
+    warn_of_strips(rows, len(strips))
     return rows
 
 
-def warn_of_strips(rows: slice, height: int, stacklevel: int = 4) -> None:
+def warn_of_strips(rows: slice, height: int) -> None:
     """Say that only some rows of images were looked at, if it is so."""
     if rows.stop - rows.start < height:
         kept = f"{rows.start or ''}:{rows.stop if rows.stop < height else ''}"
-        warnings.warn(
+        report_doubt(
             f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
             f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
             "count as area of the specimen either.",
             ImageQualityWarning,
-            stacklevel=stacklevel,
         )

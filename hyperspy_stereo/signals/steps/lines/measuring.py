@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -12,10 +11,7 @@ import numpy as np
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
 from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.lines.density import continued_lines
-from hyperspy_stereo.lines.detection.area.valid_area import (
-    exclude_outside,
-    fill_missing,
-)
+from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
@@ -27,9 +23,10 @@ from hyperspy_stereo.lines.projected_length import (
     measure_stray_contrast,
 )
 from hyperspy_stereo.plotting.annotated.counted_lines import Picture
-from hyperspy_stereo.records.provenance import record_of
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, record_warnings
-from hyperspy_stereo.runtime.code_pages import printable
+from hyperspy_stereo.runtime.doubt_records import doubts_of, name_subject, write_record
+from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
+from hyperspy_stereo.runtime.provenance import record_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals.results.projected import ProjectedLines, measure_lengths
 from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, check_dislocation_pixel
@@ -122,10 +119,9 @@ class Measurement:
                 "px, and the density is in px⁻². Give both with their unit, such as "
                 'pixel_size="2.5 nm" and thickness="150 nm".'
             )
-            warnings.warn(printable(message), CalibrationWarning, stacklevel=3)
-            record_warnings(
-                self._record["Stereo"], [*self._record["Stereo"].get("warnings", []), message]
-            )
+            doubt = Doubt(message, CalibrationWarning)
+            write_record(self._record["Stereo"], [*doubts_of(self._maps), doubt])
+            report_doubts([doubt], name_subject(self._maps))
 
     def measure(self, state: Corrected, edits: Sequence[str] = ()) -> ProjectedLines:
         """Return the result of a state of the corrections, which some `edits` have led to."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from dataclasses import replace
 
 import numpy as np
@@ -15,12 +14,8 @@ from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import count_row_partners, of_the_slab
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    warn_user,
-)
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.results.cloud import ParticleCloud
 from hyperspy_stereo.signals.steps.particles.tables import (
@@ -79,12 +74,11 @@ def particle_cloud(maps: ViewStack, depth_range):
     if match.shape and match.shape.sign < 0 < len(match) and images[0].min() >= 0:
         taken = float(np.median(match.height) / max(np.median(images[0]), 1e-30))
         if 0.5 < taken <= 1:
-            warnings.warn(
+            report_doubt(
                 f"The particles take away {taken:.0%} of the intensity, so the contrast of "
                 "overlapping particles does not add up, and their depths can be wrong. If the "
                 "images count intensity from zero, use -np.log(images + 1) instead.",
                 ImageQualityWarning,
-                stacklevel=3,
             )
     if geometry != "tilt" or _check_tilt_axis(detections, incidence, max(images.shape[1:])):
         _check_directions(match, incidence, geometry, all_depths=depth_range is None)
@@ -223,13 +217,12 @@ def _showing(detections: list[Detections]) -> np.ndarray:
         return np.ones(len(count), dtype=bool)
     numbers = ", ".join(map(str, np.flatnonzero(blank)))
     enough = np.count_nonzero(~blank) > 1
-    warnings.warn(
+    report_doubt(
         f"No particle was found in view {numbers}, where the others show about "
         f"{np.median(count[~blank]):.0f}: "
         + ("it is left out." if enough else "there is no second view to match them with.")
         + " Look at it by plot_particles(view=...): is it empty, or of another area?",
         ImageQualityWarning,
-        stacklevel=4,
     )
     return ~blank if enough else np.ones(len(count), dtype=bool)
 
@@ -241,7 +234,7 @@ def _warn_of_blur(depths: np.ndarray, heights: np.ndarray) -> None:
     nearest, *_, farthest = np.array_split(heights[np.argsort(np.abs(depths))], 4)
     ratio = np.median(farthest) / np.median(nearest)
     if ratio < MIN_FAR_CONTRAST:
-        warn_user(
+        report_doubt(
             f"The particles far from the focus have only {ratio:.0%} of the contrast of those near "
             "it, and still further ones are likely to be missing. Call "
             'detect_particles(method="refocused"), or focus on the middle of the specimen.',
@@ -262,14 +255,12 @@ def _check_tilt_axis(detections: list[Detections], incidence: np.ndarray, side: 
     )
     if rotated <= 1.5 * stated + 3:
         return True
-    warnings.warn(
-        Doubt.VIEWS_UNFIT.flag(
-            f"The tilt axis seems to be at a right angle to the stated one: {rotated} particles "
-            f"have a partner that way, and {stated} as stated, so that depths are wrong. For a "
-            "horizontal axis call align(tilt_axis=90) before detect_particles()."
-        ),
+    report_doubt(
+        f"The tilt axis seems to be at a right angle to the stated one: {rotated} particles "
+        f"have a partner that way, and {stated} as stated, so that depths are wrong. For a "
+        "horizontal axis call align(tilt_axis=90) before detect_particles().",
         CalibrationWarning,
-        stacklevel=4,
+        DoubtCode.VIEWS_UNFIT,
     )
     return False
 
@@ -299,11 +290,9 @@ def _check_directions(match, incidence: np.ndarray, geometry: str, all_depths: b
     else:
         symptom = f": their positions disagree by {match.position_error:.0%} of a radius"
     if rotated or unmatched or is_loose:
-        warnings.warn(
-            Doubt.VIEWS_UNFIT.flag(
-                f"The particles do not fit the directions of the views{symptom}. "
-                f"Depths are wrong if {where}"
-            ),
+        report_doubt(
+            f"The particles do not fit the directions of the views{symptom}. "
+            f"Depths are wrong if {where}",
             CalibrationWarning,
-            stacklevel=4,
+            DoubtCode.VIEWS_UNFIT,
         )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -34,18 +33,11 @@ from hyperspy_stereo.particles.detection.unet import KIND, WEIGHTS
 from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape, matched_filter
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import lie_in_rods
-from hyperspy_stereo.records.warning_classes import (
-    ImageQualityWarning,
-    warn_user,
-)
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
-from hyperspy_stereo.signals.steps.detecting import (
-    SHORT,
-    bears_text,
-    in_memory,
-    plain,
-)
+from hyperspy_stereo.signals.steps.detecting import SHORT, bears_text, in_memory, plain
 from hyperspy_stereo.signals.steps.lines.line_warnings import warn_of_strips
 from hyperspy_stereo.signals.steps.particles.tables import (
     COLUMNS,
@@ -198,7 +190,7 @@ def _warn_of_counts(found: list[Detections]) -> None:
     """Warn if the views have very unequal numbers of particles."""
     counts = [len(own) for own in found]
     if _are_unequal(np.array(counts)):
-        warn_user(
+        report_doubt(
             f"The views show very unequal numbers of particles, from {min(counts)} to "
             f"{max(counts)}, so that many may be missing from the cloud. Look at them by "
             "plot_particles(view=...), and give detect_particles(diameter=...).",
@@ -249,12 +241,11 @@ def _warn_of_size(
         return
     sizes = [2 * np.median(radii), *(2 * own.larger.radius for own in found if own.larger)]
     if not any(2 / 3 < size / diameter < 1.5 for size in sizes):
-        warnings.warn(
+        report_doubt(
             f"The particles found are {sizes[0] * pixel_size:.3g} {units} across, not "
             f"{diameter * pixel_size:.3g} {units} as given, and others may be missing. Leave "
             "the diameter out to find it from the images.",
             ImageQualityWarning,
-            stacklevel=4,
         )
 
 
@@ -314,11 +305,10 @@ def _model_record(method: str, settings: dict) -> dict[str, Any]:
 def _warn_of_shapes(found: Detections) -> None:
     """Warn if long particles were searched for as round ones: each is found several times."""
     if len(found) >= 10 and lie_in_rods(found.positions, float(np.median(found.radius))):
-        warnings.warn(
+        report_doubt(
             f"The {len(found)} round particles found form short rows, as parts of long ones do. "
             'Find particles of any shape by detect_particles(method="outlines").',
             ImageQualityWarning,
-            stacklevel=4,
         )
 
 

@@ -11,7 +11,8 @@ import numpy as np
 
 from hyperspy_stereo.image.noise.halves import split_noise
 from hyperspy_stereo.lines.detection.causes import Cause
-from hyperspy_stereo.records.warning_classes import ImageQualityWarning, warn_user
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
@@ -49,7 +50,7 @@ class Recording:
         ancestry.check_files(views)
         ancestry.warn_of_new_calibration(views)
         if views.metadata.has_item(RECORDED):
-            warn_user(
+            report_doubt(
                 "These views were denoised, which leaves no independent halves. They are scored as "
                 "they were recorded.",
                 ImageQualityWarning,

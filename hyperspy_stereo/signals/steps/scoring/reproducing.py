@@ -12,15 +12,11 @@ import numpy as np
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.record.void_depths import VOIDING_DOUBTS
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
-from hyperspy_stereo.records.doubts import doubt_of
-from hyperspy_stereo.records.warning_classes import defer_warnings, warnings_of
+from hyperspy_stereo.runtime.doubt_records import doubts_of
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.results.topology_score import (
-    CONTACT_PX,
-    build_graph,
-    check_tolerance,
-)
+from hyperspy_stereo.signals.results.topology_score import CONTACT_PX, build_graph, check_tolerance
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
 from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
 from hyperspy_stereo.signals.time_series import for_each_frame
@@ -165,7 +161,7 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
         recording = recording.read()
         for stage, half in zip(STAGES[1:], recording.split(), strict=True):
             job.begin(stage)
-            with defer_warnings():  # of a dose that the user has never chosen
+            with collect_doubts():  # of a dose that the user has never chosen
                 maps = recording.detect(half)
                 results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
         if has_depths:
@@ -176,10 +172,11 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
 
 def _check_whole(recording: Recording) -> SelfCheck:
     """Return the estimate and the doubts of the lines that all electrons give."""
-    with defer_warnings() as log:
+    with collect_doubts() as of_lines:
         lines = recording.detect(recording.views).reconstruct(show_progressbar=False)
-    messages = [*warnings_of(recording.views), *log.messages]
-    doubts = {doubt: message for message in messages if (doubt := doubt_of(message))}
+    doubts = {
+        each.code: each.text for each in [*doubts_of(recording.views), *of_lines] if each.code
+    }
     record = lines.provenance["Stereo"]["Reconstruction"]
     recall, precision = (
         record.get(f"estimated_{name}") or np.nan for name in ("recall", "precision")
@@ -187,7 +184,7 @@ def _check_whole(recording: Recording) -> SelfCheck:
     is_void = any(doubt in doubts for doubt in VOIDING_DOUBTS)
     estimate = 2 * recall * precision / (recall + precision)
     return SelfCheck(
-        float(estimate), tuple(map(str, doubts.values())), is_void, record.get("quality", np.nan)
+        float(estimate), tuple(doubts.values()), is_void, record.get("quality", np.nan)
     )
 
 

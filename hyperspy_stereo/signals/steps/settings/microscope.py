@@ -8,9 +8,10 @@ import numpy as np
 
 from hyperspy_stereo.files.axes import pixel_along
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of, warn_user
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
 
@@ -98,7 +99,7 @@ def list_missing(scan: Signal2D, defocus_sign: int | None = None) -> list[str]:
     """Return the `PARAMETERS` that a scan lacks, unless a call has given the side of the focus."""
     has = scan.metadata.has_item
     is_rotation_signed = has("Stereo.scan_rotation") and (
-        Doubt.FOCUS_SIDE_UNKNOWN not in doubts_of(scan)
+        DoubtCode.FOCUS_SIDE_UNKNOWN not in doubt_codes_of(scan)
     )
     is_known = {
         "convergence_angle": has(CONVERGENCE_ANGLE),
@@ -130,13 +131,13 @@ def warn_of_unknown_step(scan: Signal2D, defocus_sign: int | None) -> None:
     missing = list_missing(scan, defocus_sign)
     if "step" in missing:
         message = f"All lengths will be in pixels. {describe_missing(missing)}"
-        warn_user(message, CalibrationWarning)
+        report_doubt(message, CalibrationWarning)
 
 
 def read_angle_from_axes(scan: Signal2D, radius_px: float) -> float:
     """Return the semi-angle that the scale of the detector gives a disc, and say so."""
     angle = check_semi_angle(radius_px * scan_state.stated_mrad_per_px(scan))
-    warn_user(
+    report_doubt(
         f"The convergence semi-angle is taken to be {angle:.3g} mrad, from the scale of the "
         "detector axes; all depths follow it. If you know better, call "
         "s.set_microscope_parameters(convergence_angle=...).",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
-from hyperspy_stereo.records.provenance import sources_of
+from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.signals.steps.settings.tags import read_illumination
 
 if TYPE_CHECKING:

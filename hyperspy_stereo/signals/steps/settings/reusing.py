@@ -6,17 +6,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.records.doubts import Doubt, doubt_of
-from hyperspy_stereo.records.provenance import sources_of
-from hyperspy_stereo.records.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-    defer_warnings,
-    warn_user,
-    warnings_of,
-    withdraw_warnings,
-    write_warnings,
-)
+from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_of
+from hyperspy_stereo.runtime.doubts import DoubtCode, collect_doubts, report_doubt, watch_doubts
+from hyperspy_stereo.runtime.provenance import sources_of
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.cleaning.validity import discs_agree, patterns_agree
 from hyperspy_stereo.signals import scan_state
@@ -31,20 +24,25 @@ if TYPE_CHECKING:
 BAND_VALUES = ("azimuth", "offset", "width", "edges", "sigma")
 MAX_SETTING_ERROR = 0.01  # relative, between the values that two scans state
 MAX_RADIUS_ERROR = 0.03  # relative, between two fits of one disc
+OF_ROTATION = (
+    DoubtCode.FOCUS_SIDE_UNKNOWN,
+    DoubtCode.ROTATION_UNCERTAIN,
+    DoubtCode.ROTATION_CONTRADICTED,
+)
 
 
 def reuse_calibration(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -> None:
     """See `Diffraction4DStereo.calibrate_like`."""
     _check_settings(scan, earlier)
     known = scan_state.clean_scan(earlier)
-    log = WarningLog()
     step = scan_state.stated_step_nm(scan) or scan_state.stated_step_nm(earlier)
     has_same_raster = scan.data.shape == earlier.data.shape and (
         step == scan_state.stated_step_nm(earlier)
     )
     options = known.descan is not None, known.cleaning.enabled, step
     like = known if has_same_raster else None
-    cleaned = clean_scan(scan.data, None, scan_state.dead_pixels(scan), *options, like)
+    with watch_doubts() as doubts:
+        cleaned = clean_scan(scan.data, None, scan_state.dead_pixels(scan), *options, like)
     disc = cleaned.disc
     if abs(disc.radius / known.disc.radius - 1) > MAX_RADIUS_ERROR:
         raise ValueError(
@@ -55,7 +53,7 @@ def reuse_calibration(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -
     energy, angle = (earlier.metadata.get_item(path) for path in (BEAM_ENERGY, CONVERGENCE_ANGLE))
     new_step = step if "step" in microscope.list_missing(scan) else None
     microscope.write_parameters(scan, energy, None, new_step, None)
-    renewing.adopt_disc(scan, cleaned, angle, None, log, False)
+    renewing.adopt_disc(scan, cleaned, angle, None, doubts, False)
 
     n_positions = scan.axes_manager.navigation_size
     has_same_pattern = discs_agree(disc, known.disc) and patterns_agree(
@@ -98,10 +96,10 @@ def _reuse_rotation(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -> 
     stereo = earlier.metadata.Stereo
     rotation, flip = float(stereo.scan_rotation), bool(stereo.get_item("scan_flip", default=False))
     scan_state.write(scan, scan_flip=flip, scan_flip_source=scan_state.flip_source(earlier))
-    with defer_warnings() as trial:
+    with collect_doubts() as trial:
         defocus, _ = calibrating.check_rotation(scan, rotation, flip, False)
-    if trial.messages:
-        warn_user(
+    if trial:
+        report_doubt(
             f"The rotation of the earlier scan, {rotation:.0f} degrees, does not fit this scan, "
             "and is measured anew. Was the scan direction changed?",
             CalibrationWarning,
@@ -110,9 +108,7 @@ def _reuse_rotation(scan: Diffraction4DStereo, earlier: Diffraction4DStereo) -> 
         return
     scan_state.write(scan, scan_rotation=rotation, scan_rotation_sigma=None, scan_rotation_by=None)
     scan_state.write_defocus(scan, defocus)
-    withdraw_warnings(scan, "calibrate_rotation")
-    log = WarningLog()
-    calibrating.warn_of_other_sign(scan, scan.metadata.get_item(DEFOCUS_SIGN))
-    inherited = Doubt.FOCUS_SIDE_UNKNOWN, Doubt.ROTATION_UNCERTAIN, Doubt.ROTATION_CONTRADICTED
-    doubts = [text for text in warnings_of(earlier) if doubt_of(text) in inherited]
-    write_warnings(scan, "calibrate_rotation", [*doubts, *log.messages])
+    with watch_doubts() as of_sign:
+        calibrating.warn_of_other_sign(scan, scan.metadata.get_item(DEFOCUS_SIGN))
+    inherited = [doubt for doubt in doubts_of(earlier) if doubt.code in OF_ROTATION]
+    add_doubts(scan, "calibrate_rotation", [*inherited, *of_sign], replaces=True)

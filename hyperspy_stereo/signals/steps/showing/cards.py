@@ -8,8 +8,8 @@ import numpy as np
 from dask.utils import format_bytes
 
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.records.summaries import html_card
-from hyperspy_stereo.records.warning_classes import warnings_of
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.summaries import html_card
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE, DEFOCUS_SIGN
 from hyperspy_stereo.signals.steps.lines.decisions import read_decisions

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -10,8 +9,9 @@ import pandas as pd
 
 from hyperspy_stereo.engines.joint_fit.planning import plan_reflections
 from hyperspy_stereo.engines.multiview.notes.holder import Holder
-from hyperspy_stereo.records.doubts import Doubt
-from hyperspy_stereo.records.warning_classes import CalibrationWarning, doubts_of
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.settings.microscope import follow_defocus_sign
 
@@ -44,19 +44,16 @@ def next_reflections(
     foil = scan._calibrated_orientation()
     table = plan_reflections(lines, foil, scan_state.beam_energy(scan), max_tilt)
 
-    if Doubt.FOCUS_SIDE_UNKNOWN in doubts_of(scan):
+    if DoubtCode.FOCUS_SIDE_UNKNOWN in doubt_codes_of(scan):
         if holder is not None:
             raise ValueError(SIDE_UNKNOWN)
         table[["tilt_x", "tilt_y"]] = np.nan
-        warnings.warn(
-            f"tilt_x and tilt_y are left out. {SIDE_UNKNOWN}", CalibrationWarning, stacklevel=3
-        )
+        report_doubt(f"tilt_x and tilt_y are left out. {SIDE_UNKNOWN}", CalibrationWarning)
     elif scan_state.flip_source(scan) == "assumed":
-        warnings.warn(
+        report_doubt(
             "If the detector is mirrored against the scan, these tilts are mirrored about the "
             "Kikuchi band. Give calibrate_rotation(scan_flip=...), or watch the band as you tilt.",
             CalibrationWarning,
-            stacklevel=3,
         )
     if holder is not None:
         alpha, beta = holder.angles_after(table[["tilt_x", "tilt_y"]].to_numpy()).T

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.records.warning_classes import CalibrationWarning
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 STAGE = "Acquisition_instrument.TEM.Stage"  # RosettaSciIO gives its tilts in degrees
 TILT_TOLERANCE_DEG = 0.5  # a typed angle may be rounded
@@ -55,11 +55,10 @@ def warn_of_other_tilt(left: Any, right: Any, typed: float) -> None:
         return
     of_files = angle_between(*stated)
     if abs(of_files - typed) > TILT_TOLERANCE_DEG:
-        warnings.warn(
+        report_doubt(
             f"The stereo angle is given as {typed:g}°, which is used, but α and β of the stage in "
             f"the files give {of_files:.1f}°. If they are right, all depths are "
             f"{of_files / typed:.2f} times their true size: give the whole angle between the "
             "images.",
             CalibrationWarning,
-            stacklevel=3,
         )

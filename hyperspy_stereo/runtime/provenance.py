@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.records.warning_classes import record_warnings, warnings_in
+from hyperspy_stereo.runtime.doubt_records import doubts_in, write_record
+from hyperspy_stereo.runtime.doubts import Doubt
 
 if TYPE_CHECKING:
     from hyperspy_stereo.geometry.rescaling import Rescaling
@@ -122,7 +123,7 @@ def is_from_light_field(stereo: Mapping[str, Any]) -> bool:
 
 
 def record_of(
-    metadata: Any, settings: Mapping[str, Any], new_warnings: Iterable[str] = ()
+    metadata: Any, settings: Mapping[str, Any], new_doubts: Iterable[Doubt] = ()
 ) -> dict[str, Any]:
     """Return the record of a result from the `metadata` of the signal that it was made from."""
     tree = {}
@@ -135,7 +136,7 @@ def record_of(
         sources=source_files(metadata),
         Reconstruction=plain(settings),
     )
-    record_warnings(tree["Stereo"], [*warnings_in(metadata), *new_warnings])
+    write_record(tree["Stereo"], [*doubts_in(metadata), *new_doubts])
     return tree
 
 
