@@ -26,6 +26,7 @@ SUBJECTS = {
         "junctions",
         "network-score",
         "noisy-pairs",
+        "calibrate-matcher",
     ],
     "scans": [
         "light-field",
@@ -90,7 +91,15 @@ SUBJECTS = {
         "unlabelled",
         "training",
     ],
-    "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing", "linking"],
+    "particles": [
+        "accuracy",
+        "light-field",
+        "outlines",
+        "real-tilts",
+        "changing",
+        "linking",
+        "training",
+    ],
     "columns": [
         "accuracy",
         "recorded",

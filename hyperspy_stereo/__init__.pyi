@@ -19,6 +19,7 @@ from . import training as training
 from . import weights as weights
 from . import widgets as widgets
 from ._version import __version__ as __version__
+from .particles.cloud import ParticleCloud as ParticleCloud
 from .particles.distribution.radial_distribution import RadialDistribution as RadialDistribution
 from .runtime.warning_classes import AlignmentWarning as AlignmentWarning
 from .runtime.warning_classes import CalibrationWarning as CalibrationWarning
@@ -33,7 +34,6 @@ from .signals.loading import load as load
 from .signals.micrograph import Micrograph as Micrograph
 from .signals.mosaic import stitch as stitch
 from .signals.particle_map import ParticleMap as ParticleMap
-from .signals.results.cloud import ParticleCloud as ParticleCloud
 from .signals.results.network import DislocationNetwork as DislocationNetwork
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
 from .signals.stereo_pair import StereoPair as StereoPair

@@ -11,7 +11,6 @@ import pytest
 
 from hyperspy_stereo import geometry as g
 from hyperspy_stereo.lines import DislocationNetwork
-from hyperspy_stereo.runtime import progress
 from tests.result_store import ResultStore, find_run_folder
 
 os.environ.setdefault("MPLBACKEND", "agg")
@@ -36,7 +35,6 @@ def pytest_configure():
     # Imports and numba's compiler make millions of objects that stay, and Python would search them
     # for garbage after every 700 new ones.
     gc.set_threshold(20_000)
-    progress.CLOCK_DELAY_SECONDS = 3600  # what a test prints must not depend on its speed
 
 
 def pytest_collection_finish():

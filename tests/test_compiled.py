@@ -1,17 +1,14 @@
 """Machine code kept on disk is not used once a function that it holds has changed."""
 
-import gc
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-import numba
 import pytest
 
 import hyperspy_stereo
 from hyperspy_stereo.runtime.compiled import compiled
-from hyperspy_stereo.runtime.progress import COMPILING, running_clock, stages, watched_by
 
 INNER = """
 from hyperspy_stereo.runtime.compiled import compiled
@@ -104,20 +101,6 @@ def test_a_function_runs_where_no_cache_can_be_written(monkeypatch):
 
     monkeypatch.setattr("numba.core.caching._CacheLocator.ensure_cache_path", refuse)
     assert compiled()(lambda x: x + 1)(1) == 2
-
-
-def test_a_job_within_a_clock_leaves_the_collector_running():
-    with running_clock("Step"), stages(["Adding"], "Added", False):
-        assert numba.njit(lambda x: x + 1)(1) == 2
-        assert gc.isenabled()
-
-
-def test_a_job_says_while_it_compiles_and_leaves_the_collector_running():
-    double, told = numba.njit(lambda x: 2 * x), []
-    with watched_by(lambda activity, _: told.append(activity)), stages(["Adding"], "Added", False):
-        assert double(double(1)) == 4
-    assert told == [COMPILING, "Adding"]
-    assert gc.isenabled()
 
 
 SUM_OF_SQUARES = """

@@ -60,23 +60,13 @@ def test_old_code_is_not_run_after_a_failed_save(folder, monkeypatch):
     assert later(1) == 2 and not later.stats.cache_hits
 
 
-def test_the_cache_of_other_libraries_is_guarded_only_within_a_block(monkeypatch):
-    original = numba.core.caching.Cache.save_overload
-    assert not hasattr(original, "__wrapped__")
-    with kernel_cache.guard_libraries():
-        assert numba.core.caching.Cache.save_overload is not original
-    monkeypatch.setenv(kernel_cache.GUARD_LIBRARIES, "0")
-    with kernel_cache.guard_libraries():
-        assert numba.core.caching.Cache.save_overload is original
-
-
 @pytest.mark.parametrize(("switch", "program"), [("0", sys.executable), ("1", "Microscope.exe")])
 def test_no_process_starts_against_the_switch_or_in_an_embedded_python(
     folder, monkeypatch, switch, program
 ):
     monkeypatch.setenv(kernel_cache.PRECOMPILE, switch)
     monkeypatch.setattr(sys, "executable", program)
-    monkeypatch.setattr(kernel_cache, "_count_cores", lambda: 2)
+    monkeypatch.setattr("dask.system.CPU_COUNT", 2)
     monkeypatch.setattr(kernel_cache, "_compilers", [])
     monkeypatch.setattr(subprocess, "Popen", lambda *_, **__: pytest.fail("A process started."))
     kernel_cache.fill_in_background("filler", compiled()(double))
@@ -86,7 +76,7 @@ def test_no_process_starts_against_the_switch_or_in_an_embedded_python(
 def test_an_empty_cache_is_filled_by_another_process(folder, monkeypatch):
     (folder / "filler.py").write_text(f"open({str(folder / 'has_run')!r}, 'w').close()")
     monkeypatch.setenv("PYTHONPATH", str(folder))
-    monkeypatch.setattr(kernel_cache, "_count_cores", lambda: 2)
+    monkeypatch.setattr("dask.system.CPU_COUNT", 2)
     monkeypatch.setattr(kernel_cache, "_compilers", [])
     kernel = compiled()(double)
     kernel_cache.fill_in_background("filler", kernel)

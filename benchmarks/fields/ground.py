@@ -27,7 +27,7 @@ from benchmarks.scans.image_ground import (
 from benchmarks.scans.series_ground import ONE_ZONE, ROUTES, TWO_ZONES
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
+from hyperspy_stereo.image.inputs.modes import has_dark_lines, is_scanned
 from hyperspy_stereo.simulation import Dislocation, Microscope
 from hyperspy_stereo.simulation.contrast.strain_volume import smooth_noise
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources

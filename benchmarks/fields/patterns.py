@@ -34,7 +34,7 @@ from hyperspy_stereo.engines.multiview.patterns.indexing import PatternIndexing,
 from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet, RecordedPattern
 from hyperspy_stereo.engines.multiview.patterns.search import largest_angles
 from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
-from hyperspy_stereo.image.modes import is_scanned
+from hyperspy_stereo.image.inputs.modes import is_scanned
 from hyperspy_stereo.simulation.files import write_dm4
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal
 

@@ -17,8 +17,8 @@ from skimage.feature import peak_local_max
 from skimage.filters import threshold_otsu
 from skimage.segmentation import watershed
 
+from benchmarks.particles.training_crops import read_micrographs
 from hyperspy_stereo import Micrograph, ParticleMap
-from hyperspy_stereo.training.particles.crops import read_micrographs
 
 
 def otsu_with_watershed(image, labels):

@@ -30,12 +30,12 @@ from benchmarks.scans.refinement import judged, nominal_foil
 from benchmarks.scans.series_fit import fitted_areas, fitted_to_series
 from benchmarks.scans.series_ground import series_paths
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
-from hyperspy_stereo.engines.light_field import reconstruction
+from hyperspy_stereo.engines.light_field import core_networks, reconstruction
 from hyperspy_stereo.engines.light_field.calibration import Calibration, calibration_from_text
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.refinement.calibration import order_features, vector_features
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.signals.steps import core_networks, refining
+from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.weights.weight_files import file_of, read_info
 
 HALVES = "development", "development-alloys", "clean"

@@ -42,8 +42,9 @@ from hyperspy_stereo.engines.light_field.calibration import calibration_from_tex
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
 from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.detectors import segment_masks
-from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps.few_views import segment_cores
 from hyperspy_stereo.weights.weight_files import file_of, read_info
 
@@ -100,7 +101,7 @@ def sum_segments(scan: Diffraction4DStereo, truth: dict, way: str) -> StereoPair
         outer=angle * radii[ring + 1],
         kikuchi=np.degrees(np.arctan2(g_y, g_x)) + 90 + band_error,
     )
-    views.metadata.set_item(scan_state.BEAM_ENERGY, truth["setup"]["kv"])
+    views.metadata.set_item(BEAM_ENERGY, truth["setup"]["kv"])
     return views
 
 

@@ -24,7 +24,7 @@ from scipy.ndimage import affine_transform
 from benchmarks.scans.speed import ANGLE_MRAD, STEP_NM, best_seconds, bytes_read, opened, record
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
-from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors
+from hyperspy_stereo.engines.light_field.segments.apertures import even_sectors
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 
 DIAGONAL_DEG = 45.0

@@ -25,7 +25,7 @@ import pandas as pd
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, KINDS, load_scan, scan_paths
 from benchmarks.scans.regular_ground import regular_paths
-from hyperspy_stereo.signals.scan_state import FRINGES
+from hyperspy_stereo.scan.calibration.scan_state import FRINGES
 from hyperspy_stereo.simulation import FoilOrientation, Microscope, Specimen, simulate_4dstem
 
 FOCI_NM = (-150, -100, -60, -30, 0, 55, 150)  # below the entrance face

@@ -29,9 +29,9 @@ from dask.system import CPU_COUNT
 
 from benchmarks.scans.speed import ANGLE_MRAD, best_seconds, opened, plain_reading_seconds, record
 from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.projection import placed_masks
-from hyperspy_stereo.signals import scan_state
 
 MEASURED_ANGLE_MRAD, MEASURED_STEP_NM, MEASURED_ENERGY_EV = 1.03, 3.125, 300e3
 

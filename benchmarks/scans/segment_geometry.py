@@ -32,10 +32,11 @@ from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.lines.summary import DOUBTS_OF_DEPTHS
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
+from hyperspy_stereo.scan.segments.correction import Source
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import read_sectors
-from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source, check_for_lines
+from hyperspy_stereo.signals.steps.few_views.segment_geometry import check_for_lines
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 
 WAYS = "2x8", "4x4-faulty", "1x4"

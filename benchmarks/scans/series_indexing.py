@@ -28,9 +28,9 @@ from hyperspy_stereo import reconstruct_series
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.engines.multiview.notes.holder import Holder
+from hyperspy_stereo.scan.indexing.typed_orientation import detector_to_scan, lattice_in_scan
 from hyperspy_stereo.series.scans import joining
 from hyperspy_stereo.series.scans.tracing import Tracer
-from hyperspy_stereo.signals.steps.crystal.orienting import detector_to_scan, lattice_in_scan
 
 SHAPE, N_AREAS = (56, 56), 12
 FIRST_SEEDS = {"development": 106_300, "frozen": 106_400}

@@ -27,8 +27,8 @@ from benchmarks.scans.few_views import score
 from benchmarks.scans.proving_ground import UNCORRECTED_MRAD, load_scan, scan_paths
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.engines.light_field import reconstruction
+from hyperspy_stereo.engines.light_field.core_networks import DEFAULT_WEIGHTS, KIND
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, KIND
 from hyperspy_stereo.weights.weight_files import file_of, read_info
 
 

@@ -16,7 +16,7 @@ from benchmarks.fields.ground import VOLTAGE_KV, Mounting, Plan, draw_empty_foil
 from benchmarks.fields.slip_field import PATCH_NM, fill_with_slip
 from benchmarks.specimens.ion_milling import Curtains, with_ion_damage
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.image.modes import is_scanned
+from hyperspy_stereo.image.inputs.modes import is_scanned
 from hyperspy_stereo.simulation import Dislocation, Microscope
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.micrograph import simulate_micrograph

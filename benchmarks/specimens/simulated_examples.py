@@ -20,7 +20,7 @@ from benchmarks.specimens.labels import (
 )
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.features import Origin
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points

@@ -9,6 +9,7 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns.dark_field.finder import find_by_fit
+from hyperspy_stereo.columns.found import FoundColumns
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -61,3 +62,25 @@ def measured_again(
         for name, values in found.as_table(corner).items():
             table.loc[in_frame, name] = values
     return table
+
+
+def tabulate_columns(
+    found: list[FoundColumns], times: np.ndarray, corner: np.ndarray
+) -> dict[str, np.ndarray]:
+    """Return the columns of all frames as one table, in which each keeps its number."""
+    known = np.zeros((0, 2))  # positions of all columns so far, Angstrom
+    parts = []
+    for frame, each in enumerate(found):
+        number = np.arange(len(each)) + len(known)
+        if len(known) and len(each):
+            gap, nearest = cKDTree(known).query(each.places)
+            number = np.where(gap < SAME_COLUMN_ANGSTROM, nearest, -1)
+            number[number < 0] = len(known) + np.arange((number < 0).sum())
+        known = np.vstack([known, each.places[number >= len(known)]])
+        own = {
+            "frame": np.full(len(each), frame),
+            "time": np.full(len(each), float(times[frame])),
+            "column": number,
+        }
+        parts.append(own | each.as_table(corner))
+    return {key: np.concatenate([part[key] for part in parts]) for key in parts[0]}

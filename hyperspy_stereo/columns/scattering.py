@@ -9,12 +9,7 @@ from itertools import product
 import numpy as np
 from scipy import fft
 
-from hyperspy_stereo.columns.multislice import (
-    frequencies_squared,
-    propagation,
-    turned,
-    wavelength,
-)
+from hyperspy_stereo.columns.multislice import frequencies_squared, propagation, turned, wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.transmission import choose_grid, transmit
 

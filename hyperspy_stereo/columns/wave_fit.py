@@ -10,11 +10,7 @@ from scipy.spatial import cKDTree
 from scipy.special import softmax
 from skimage.transform import downscale_local_mean
 
-from hyperspy_stereo.columns.counting import (
-    blurred_by_scale,
-    total_atoms,
-    whole_counts,
-)
+from hyperspy_stereo.columns.counting import blurred_by_scale, total_atoms, whole_counts
 from hyperspy_stereo.columns.editing import SAME_COLUMN_ANGSTROM
 from hyperspy_stereo.columns.image_model import ImageModel
 from hyperspy_stereo.columns.multislice import Optics

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.command.console import print_line, print_warning, spell_out_missing_characters
+from hyperspy_stereo.command.console import print_line, print_warning, write_utf8
 from hyperspy_stereo.command.draft import write_draft
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
@@ -54,7 +54,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run a subcommand, and return the exit status."""
     arguments = list(sys.argv[1:] if arguments is None else arguments)
     os.environ.setdefault("MPLBACKEND", "agg")
-    spell_out_missing_characters()
+    write_utf8()
     if arguments[:1] == ["train"]:  # it reads its own options
         from hyperspy_stereo.training.__main__ import main as train
 

@@ -1,24 +1,22 @@
-"""What the command prints, in characters that the console or the redirected file can encode."""
+"""What the command prints."""
 
 from __future__ import annotations
 
 import sys
 from typing import TextIO
 
-from hyperspy_stereo.runtime.code_pages import SPELLING_OUT, printable
 
-
-def spell_out_missing_characters() -> None:
+def write_utf8() -> None:
     """Let both standard streams write any text; code pages of Windows lack most signs."""
     for stream in (sys.stdout, sys.stderr):
         if hasattr(stream, "reconfigure"):
-            stream.reconfigure(errors=SPELLING_OUT)
+            stream.reconfigure(encoding="utf-8", errors="backslashreplace")
 
 
 def print_line(text: str, stream: TextIO | None = None) -> None:
     """Print a line at once, also into a file or a pipe."""
     stream = stream or sys.stdout
-    stream.write(printable(text, stream) + "\n")
+    stream.write(text + "\n")
     stream.flush()
 
 

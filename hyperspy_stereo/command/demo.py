@@ -25,7 +25,7 @@ from hyperspy_stereo.command.outputs import (
     write_files,
 )
 from hyperspy_stereo.command.series import reconstruct_jobs, series_jobs
-from hyperspy_stereo.runtime.progress import running_clock
+from hyperspy_stereo.runtime.progress import announce
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -80,11 +80,11 @@ def run_field_demo(options: Mapping[str, str], out: Path) -> None:
     noted = NotedSeries.of_options(notes, [])
     assert noted is not None
     indexed: list[IndexedPatterns] = []
-    with running_clock("Reconstructing"):
+    with announce("Reconstructing"):
         jobs = series_jobs(noted.files, {"crystal": demo_images.CRYSTAL, **options}, {})
         network = reconstruct_jobs(jobs, noted, on_indexed=indexed.append)
 
-    with running_clock("Drawing"):
+    with announce("Drawing"):
         truth = demo_images.load_field_truth()
         figures = {
             "comparison.png": draw_field_beside_truth(network, truth, table.parent),
@@ -134,7 +134,7 @@ def run_series_demo(options: Mapping[str, str], out: Path) -> None:
 
     check_folder(out, [], SERIES_DEMO_FILES)
     print_row("simulating", "a nickel foil under three reflections ...")
-    with running_clock("Simulating"):
+    with announce("Simulating"):
         files = [str(file) for file in write_example("series", out)]
     _, truth = example_series()
 
@@ -157,7 +157,7 @@ def _fit_contrast(
     """Fit one network to the images or scans of a small area, and write it beside the truth."""
     from hyperspy_stereo.plotting.report.comparison import series_comparison_figure
 
-    with running_clock("Reconstructing"):
+    with announce("Reconstructing"):
         network = reconstruct_jobs(jobs, noted)
         figure = series_comparison_figure(network, truth.lines)
     _write_beside_truth(network, truth, {"comparison.png": figure}, out)
@@ -173,7 +173,7 @@ def _write_beside_truth(
     network.metadata.set_item("General.title", "Simulated foil of the demo")
     print_result(Result(network))
     _print_score(truth.score(network), "all length")
-    with running_clock("Writing the report"), replacing_results(out) as staging:
+    with announce("Writing the report"), replacing_results(out) as staging:
         write_files(Result(network), staging, interactive_page=True)
         for name, figure in figures.items():
             save_figure(figure, staging / name)
@@ -206,7 +206,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     job = Job.of_texts({"scan": str(demo_scan.FILE), "defocus_sign": "1", **options}, Path())
     check_folder(out, job.inputs, JOB_FILES + DEMO_FILES)
     scan, truth = demo_scan.load_demo_scan()
-    with running_clock("Reconstructing"):
+    with announce("Reconstructing"):
         result = reconstruct(job, scan)
     print_result(result)
     print_row(

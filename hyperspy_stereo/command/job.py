@@ -149,8 +149,8 @@ class Job:
 
     def check_for_refining(self, scan: Diffraction4DStereo) -> None:
         """Give a scan the job's beam energy; refuse it if its lines could not be refined."""
+        from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
         from hyperspy_stereo.runtime.units import METRES
-        from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 
         if self.beam_energy is not None:
             scan.metadata.set_item(BEAM_ENERGY, self.beam_energy)
@@ -224,8 +224,7 @@ def _reconstruct_pair(job: Job) -> Result:
 
 def _match_views(pair: StereoPair, job: Job) -> Result:
     limits = _line_limits(job, pair.view_geometry.units)
-    device = {} if job.device is None else {"device": job.device}
-    maps = pair.detect_dislocations(job.method or "unet", job.weights, False, **device)
+    maps = pair.detect_dislocations(job.method or "unet", job.weights, False, device=job.device)
     return Result(maps.reconstruct(show_progressbar=False, **limits), pair=pair, maps=maps)
 
 
@@ -239,7 +238,7 @@ def load_scan(path: Path, job: Job) -> Diffraction4DStereo:
 def checked_scan(scan: Any, path: Path, job: Job) -> Diffraction4DStereo:
     """Return what was loaded from `path` with the job's step, if it is one scan."""
     from hyperspy_stereo.files.axes import set_step
-    from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
+    from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
 
     if not hasattr(scan, "axes_manager"):
         raise ValueError(f"{path.name} contains a result, and no scan: give the file of the scan.")
@@ -323,7 +322,7 @@ def _foil(job: Job) -> FoilOrientation | None:
     """Return the orientation if the job gives a whole one; fail before the long work."""
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import crystal
-    from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
+    from hyperspy_stereo.scan.indexing.hints import checked_hints
 
     if job.crystal is None:
         return None

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.job import Job, checked_scan
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.image.modes import MODES
+from hyperspy_stereo.image.inputs.modes import MODES
 from hyperspy_stereo.series.reading.sheets.cells import read_number
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.sheets.notes_files import check_files, find_rows
@@ -97,6 +97,7 @@ class NotedSeries:
 
     def load(self, jobs: Sequence[Job]) -> tuple[list[Any], dict[str, Any]]:
         """Return the image or scan of each job, and the arguments of ``reconstruct_series``."""
+        from hyperspy_stereo.files.stated.microscope_tags import read_convergence_angle
         from hyperspy_stereo.series.reading.logbook.arguments import (
             list_arguments,
             open_row,
@@ -104,7 +105,6 @@ class NotedSeries:
         )
         from hyperspy_stereo.series.reading.pixels import has_pixel_size, is_image
         from hyperspy_stereo.series.reading.points import find_saved_points
-        from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle
 
         for option, value, column in (
             ("--pixel", jobs[0].pixel, "pixel size"),

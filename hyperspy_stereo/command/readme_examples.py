@@ -10,17 +10,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.command.__main__ import BAD_INPUT, INTERRUPTED
-from hyperspy_stereo.command.console import (
-    print_line,
-    print_row,
-    print_warning,
-    spell_out_missing_characters,
-)
+from hyperspy_stereo.command.console import print_line, print_row, print_warning, write_utf8
 from hyperspy_stereo.command.demo import draw_field_beside_truth
 from hyperspy_stereo.command.outputs import save_figure
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.runtime.parsing import StrictParser
-from hyperspy_stereo.runtime.progress import is_live, running_clock, seldom_collecting_garbage
+from hyperspy_stereo.runtime.progress import announce, is_live, seldom_collecting_garbage
 
 if TYPE_CHECKING:
     from hyperspy_stereo.simulation.scoring import Score
@@ -40,7 +35,7 @@ FILE_KINDS = {
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run both examples, and return the exit status."""
     os.environ.setdefault("MPLBACKEND", "agg")
-    spell_out_missing_characters()
+    write_utf8()
     parser = StrictParser(prog="make demo", description=__doc__)
     parser.add_argument("--out", type=Path, default=Path("demo"), help="folder for the results")
     try:
@@ -66,7 +61,7 @@ def _run_examples(out: Path) -> None:
     from hyperspy.api import preferences
 
     shows_bars = preferences.General.show_progressbar
-    preferences.General.show_progressbar = shows_bars and is_live(sys.stdout)
+    preferences.General.show_progressbar = shows_bars and is_live()
     try:
         _run_scan_example(out)
         _run_field_example(out)
@@ -94,7 +89,7 @@ def _run_scan_example(out: Path) -> None:
     topology = pair.topology_score()
 
     _, truth = load_demo_scan()
-    with running_clock("Drawing"):
+    with announce("Drawing"):
         figure = comparison_figure(lines, scan.refocus(show_progressbar=False).data, truth.lines)
         save_figure(figure, out / SCAN_PICTURE)
         lines.plot(show=False).save_html(out / SCAN_VIEW)
@@ -121,7 +116,7 @@ def _run_field_example(out: Path) -> None:
     network.metadata.set_item("General.title", "Simulated foil of the demo")
 
     truth = demo_images.load_field_truth()
-    with running_clock("Drawing"):
+    with announce("Drawing"):
         save_figure(draw_field_beside_truth(network, truth, folder), out / FIELD_PICTURE)
     network.report(out / FIELD_REPORT)
     n_with_vector = (network.line_table().burgers != "").sum()

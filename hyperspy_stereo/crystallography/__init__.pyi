@@ -1,4 +1,4 @@
-import hyperspy_stereo.signals.results.topology_score
+import hyperspy_stereo.lines.topology_score
 
 from .evidence_table.classes import tabulate_classes as tabulate_classes
 from .evidence_table.table import tabulate_evidence as tabulate_evidence
@@ -15,4 +15,4 @@ from .structure.shapes import line_table as line_table
 from .structure.tables import contrast_table as contrast_table
 from .structure.tables import open_places as open_places
 
-score_topology = hyperspy_stereo.signals.results.topology_score.score_topology
+score_topology = hyperspy_stereo.lines.topology_score.score_topology

@@ -21,11 +21,9 @@ from hyperspy_stereo.datasets.trial import (
     describe_truth,
 )
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.image.modes import MODES, is_scanned
-from hyperspy_stereo.runtime.progress import stages
-from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
-from hyperspy_stereo.signals.checks import wanted
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.image.inputs.modes import MODES, is_scanned
+from hyperspy_stereo.runtime.progress import shows_progress, stages
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.simulation.checks import bounded, require
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.bright_field import (
@@ -157,7 +155,7 @@ def simulate_image_trial(
 
     images, mounted = [], []
     names = [f"Image {number + 1}" for number in range(len(settings))]
-    with stages(names, "Simulated", wanted(show_progressbar)) as job:
+    with stages(names, "Simulated", shows_progress(show_progressbar)) as job:
         for name, (orientation, excitation_error, _) in zip(names, settings, strict=True):
             job.begin(name)
             shift = MAX_SHIFT_FRACTION * rng.uniform(-1, 1, 2) * field

@@ -13,7 +13,7 @@ from hyperspy_stereo.crystal.strong_reflections import warn_if_faint
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.demo_scan import uncalibrated_scan
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.signals.checks import wanted
+from hyperspy_stereo.runtime.progress import shows_progress
 from hyperspy_stereo.simulation.checks import bounded, is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.recording import record_foil
@@ -122,7 +122,7 @@ def simulate_trial(
         microscope,
         (rows, columns),
         np.eye(2),
-        show_progressbar=wanted(show_progressbar),
+        show_progressbar=shows_progress(show_progressbar),
         sampling=CONVERGED if converged else COARSE,
     )
 

@@ -8,6 +8,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
+import numpy as np
+from hyperspy.signals import Signal2D
+
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import (
     MAX_PIXEL_NM,
@@ -161,3 +164,70 @@ def patterns_first(signal) -> bool:
         and tags.get_item("Format") == "Diffraction image"
         and not tags.get_item("Data Order Swapped", default=False)
     )
+
+
+def length_unit(units: object, name: str, axes: str = "image.axes_manager.signal_axes") -> str:
+    """Unit of an image of a specimen: a length, or "px" where none is known."""
+    if not isinstance(units, str) or units.strip() in ("", "px", "pixel", "pixels"):
+        return "px"
+    length = length_name(units)
+    if length is None:
+        raise ValueError(
+            f"{name} is calibrated in {units!r}, but an image of a specimen needs a length, such "
+            "as 'nm' or 'µm', or 'px'. Patterns and Fourier transforms are no views; if it does "
+            f"show the specimen, correct it: for axis in {axes}: axis.scale, axis.units = 2.5, "
+            "'nm'."
+        )
+    return length
+
+
+def grid_of(signal) -> dict:
+    """Name, size, scale and offset of the image axes (x, y), to compare with later ones."""
+    axes = signal.axes_manager.signal_axes
+    return {
+        "names": [str(axis.name) for axis in axes],
+        "size": [int(axis.size) for axis in axes],
+        "scale": [float(axis.scale) for axis in axes],
+        "offset": [float(axis.offset) for axis in axes],
+    }
+
+
+def pixel_map(before: dict, after: dict) -> np.ndarray:
+    """Affine (2, 3) from pixels of the grid `after` to pixels of the grid `before`."""
+    if list(before["names"]) != list(after["names"]):
+        raise ValueError(
+            f"the image axes are {after['names']} but were {list(before['names'])} when the views "
+            "were made: transpose the scan before virtual_stereo(), not its views."
+        )
+    result = np.zeros((2, 3))
+    for i in range(2):
+        size, scale, offset = (before[name][i] for name in ("size", "scale", "offset"))
+        new_size, new_scale, new_offset = (after[name][i] for name in ("size", "scale", "offset"))
+        slope, shift = new_scale / scale, (new_offset - offset) / scale
+        ends = np.array([-0.5, new_size - 0.5]) * slope + shift
+        if ends.min() < -1 or ends.max() > size:
+            raise ValueError(
+                f"the images have {new_size} px of {new_scale:g} from {new_offset:g}, which is no "
+                f"part of the {size} px of {scale:g} from {offset:g} that the views were made "
+                "with: crop them by isig[...] or crop(), or call virtual_stereo() or align() again."
+            )
+        result[i, i], result[i, 2] = slope, shift
+    return result
+
+
+def angstrom_per_unit(signal: Signal2D) -> float:
+    """How many Angstrom the unit of the image's axes is, after a check that it is a length."""
+    x, y = signal.axes_manager.signal_axes
+    name = length_name(x.units)
+    if name is None or length_name(y.units) != name:
+        raise ValueError(
+            f"the pixels of this image are not calibrated (units: {x.units}, {y.units}); say how "
+            "large they are before columns are searched: for axis in s.axes_manager.signal_axes: "
+            "axis.scale, axis.units = 0.25, 'Å'"
+        )
+    if not np.isclose(x.scale, y.scale, rtol=0.01):
+        raise ValueError(
+            f"pixels must be square, but are {x.scale:g} x {y.scale:g} {x.units}: rebin() the "
+            "image, or correct its axes."
+        )
+    return METRES[name] * 1e10

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import glob
 import hashlib
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from natsort import natsorted
 
-from hyperspy_stereo.files import arina, empad, merlin
+from hyperspy_stereo.files import merlin
+from hyperspy_stereo.files.readers import arina, empad
 
 # A fingerprint reads so many evenly spaced blocks: a whole scan would take minutes.
 N_BLOCKS, BLOCK_BYTES = 16, 4096
@@ -73,3 +75,25 @@ def _companions(path: Path) -> list[Path]:
     if suffix == ".safetensors":
         return [path.with_suffix(".json")]
     return data_files(path)
+
+
+def list_files(filename: str | Path | Sequence[str | Path]) -> list[Path]:
+    """The files that a name, a name with wildcards or several names stand for, in their order."""
+    if isinstance(filename, str | Path):
+        path = Path(filename)
+        paths = matching_files(path)
+        if not paths:
+            raise FileNotFoundError(f"no file matches {str(path)!r} (in {Path.cwd()}).")
+    else:
+        paths = [Path(name) for name in filename]
+        if not paths:
+            raise ValueError("no file was given: the list of names is empty.")
+    for path in paths:
+        if not path.exists():
+            raise FileNotFoundError(f"there is no file {str(path)!r} (in {Path.cwd()}).")
+        if path.is_dir() and path.suffix.lower() != ".zspy":
+            raise ValueError(
+                f"{str(path)!r} is a folder: give the file in it that is to be loaded."
+            )
+    # A lazy signal opens its files again later, maybe from another working folder.
+    return [path.absolute() for path in paths]

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import numpy as np
 
+from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import check_writable, locked_file_error
 
@@ -161,3 +162,11 @@ RECEIPT = FileKind("the receipt of a job", _with_marks('"job"', '"summary"', '"m
 RESULT_TABLE = FileKind("a table of a job", _is_result_table)
 EVIDENCE_TABLE = FileKind("a table of evidence", _is_evidence_table)
 SUMMARY = FileKind("the summary of a batch", _is_summary)
+
+
+def contains_plain_arrays(path: Path) -> bool:
+    """Return whether a file is an ``.npz`` that is not a result of this package."""
+    if path.suffix.lower() != ".npz":
+        return False
+    with whole_file(path, ".npz file"), zipfile.ZipFile(path) as archive:
+        return not {"metadata.npy", "sigma.npy"} & set(archive.namelist())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from itertools import pairwise
 from pathlib import Path
 
@@ -611,3 +612,10 @@ def _read_rows(
             pieces.append(np.fromfile(path, frame, end - begin, offset=begin * frame.itemsize))
         first -= count
     return np.concatenate([piece["data"] for piece in pieces])[wanted, ::-1]
+
+
+@lru_cache(maxsize=16)
+def misread_once(path: Path, changed: int, scan: tuple[int, ...], offset: int | None) -> str | None:
+    """Cached, as HyperSpy constructs signals again and again."""
+    first = None if offset is None else offset // inspect_mib(path).frame_bytes
+    return misread(path, scan, first)

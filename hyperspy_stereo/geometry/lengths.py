@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import numpy as np
 
 from hyperspy_stereo.geometry.points import as_number
+from hyperspy_stereo.runtime.arguments import real_number
 from hyperspy_stereo.runtime.units import METRES, length_name
 
 if TYPE_CHECKING:
@@ -99,3 +100,16 @@ def as_foil_thickness(thickness: Length, error: Length, units: object) -> tuple[
             f'{unit}. Give both with their unit, such as "150 nm" and "20 nm".'
         )
     return value, sigma
+
+
+def check_pixel_size(pixel_size: Any, units: Any) -> tuple[float, str]:
+    """Return the arguments ``pixel_size`` and ``units``, which is nm by default."""
+    pixel_size, units = as_pixel_size(pixel_size, units)
+    size = real_number(pixel_size, "pixel_size", "nm per px")
+    name = length_name("nm" if units is None else units)
+    if size <= 0 or name is None:
+        raise ValueError(
+            f"pixel_size={pixel_size!r} with units={units!r} is no size of a pixel. Give a "
+            'positive length, such as "2.5 nm".'
+        )
+    return size, name

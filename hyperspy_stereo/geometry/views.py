@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
+from hyperspy_stereo.runtime.arguments import real_number
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 # Ratio of the narrowest to the widest spread of views above which no direction stands out.
 ALIKE = 0.7
@@ -599,3 +603,44 @@ class ViewGeometry:
         """Points in space (N, 3) from those of the first view, and depth per disparity."""
         offsets = self.offsets if offsets is None else offsets
         return lift(points, disparity, offsets, self.incidence, self.kind, self.centre)
+
+
+def check_stereo_angles(values: Iterable[object]) -> list[float]:
+    """Return stereo angles in degrees, and warn if they seem to be in another unit."""
+    angles = [real_number(value, "stereo_angle", "degrees") for value in values]
+    largest = max(angles, default=1.0)
+    as_mrad = f"if it was meant in mrad, give {np.rad2deg(largest / 1000):.3g}."
+    if largest >= 90:
+        raise ValueError(
+            f"stereo_angle is in degrees and lies below 90 degrees, got {largest:g}: {as_mrad}"
+        )
+    angles = [check_stereo_angle(angle) for angle in angles]
+    if largest > 30:
+        report_doubt(
+            f"stereo_angle is in degrees, and no two images of a foil are {largest:g} degrees "
+            f"apart: {as_mrad}",
+            CalibrationWarning,
+        )
+    if largest < 0.3:  # lines in a foil would hardly move by a pixel
+        report_doubt(
+            f"stereo_angle is in degrees, and {largest:.3g} degrees contain hardly any "
+            f"parallax: if it was meant in radians, give {np.rad2deg(largest):.3g}.",
+            CalibrationWarning,
+        )
+    return angles
+
+
+def incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
+    """Return the incidences (V, 2) in mrad of a specimen's tilts (V,) in degrees."""
+    if geometry != "tilt":
+        raise ValueError(
+            "one number for each view is the tilt of a specimen in degrees, but these "
+            'views are of one exposure (geometry="tiltless"): give rows (theta_x, theta_y) '
+            'in mrad, or set_incidence(tilts, "tilt").'
+        )
+    if not np.abs(tilts).max() <= 85:  # a foil seen edge-on shows nothing
+        raise ValueError(
+            f"tilts are in degrees, between -85 and 85, got {tilts.tolist()}. Rows "
+            "(theta_x, theta_y) are in mrad."
+        )
+    return np.column_stack([1000 * np.deg2rad(tilts), np.zeros(len(tilts))])

@@ -11,13 +11,7 @@ from skimage.measure import label, regionprops
 from skimage.morphology import skeletonize
 from skimage.transform import hough_line, hough_line_peaks
 
-from hyperspy_stereo.image.ridges import (
-    MAD,
-    OrientedResponse,
-    filter_bank,
-    flatten,
-    thin_ridges,
-)
+from hyperspy_stereo.image.ridges import MAD, OrientedResponse, filter_bank, flatten, thin_ridges
 from hyperspy_stereo.neural.tiles import binned
 
 

@@ -11,6 +11,8 @@ from scipy import ndimage as ndi
 from skimage.measure import label, regionprops
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 
 @dataclass(frozen=True)
@@ -425,3 +427,15 @@ def drawn_bars(image: np.ndarray, noise: float) -> np.ndarray:
     parts, _ = ndi.label(ndi.binary_dilation(white | black, np.ones((MARKS.together,) * 2)))
     whole = np.isin(parts, np.unique(parts[bars]))
     return whole if whole.mean() < MARKS.largest else ndi.binary_dilation(bars, np.ones((5, 5)))
+
+
+def warn_of_strips(rows: slice, height: int) -> None:
+    """Say that only some rows of images were looked at, if it is so."""
+    if rows.stop - rows.start < height:
+        kept = f"{rows.start or ''}:{rows.stop if rows.stop < height else ''}"
+        report_doubt(
+            f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
+            f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
+            "count as area of the specimen either.",
+            ImageQualityWarning,
+        )

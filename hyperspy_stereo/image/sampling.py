@@ -28,3 +28,9 @@ def shifted_linearly(image: np.ndarray, shift: ArrayLike) -> np.ndarray:
         before, after = (image.take(first + step, axis, mode="clip") for step in (0, 1))
         image = before + fraction * (after - before)
     return image
+
+
+def values_at(image: np.ndarray, positions: np.ndarray) -> np.ndarray:
+    """(N,) values of an image at the pixels nearest to positions (N, 2)."""
+    x, y = np.clip(np.round(positions).astype(int), 0, np.subtract(image.shape[::-1], 1)).T
+    return image[y, x]

@@ -30,10 +30,10 @@ from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
-from hyperspy_stereo.runtime.code_pages import printable
 from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
 from hyperspy_stereo.runtime.doubts import DoubtCode, watch_doubts
 from hyperspy_stereo.runtime.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.runtime.summaries import printable
 from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:

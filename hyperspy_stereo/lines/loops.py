@@ -24,9 +24,8 @@ from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
-from hyperspy_stereo.runtime.code_pages import printable
 from hyperspy_stereo.runtime.provenance import is_from_light_field
-from hyperspy_stereo.runtime.summaries import format_length, format_with_error
+from hyperspy_stereo.runtime.summaries import format_length, format_with_error, printable
 from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:

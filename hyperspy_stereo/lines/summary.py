@@ -54,13 +54,13 @@ from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
 from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.provenance import is_from_light_field
 from hyperspy_stereo.runtime.summaries import (
     format_explained,
     format_interval,
     format_length,
     format_with_error,
-    html_card,
 )
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ import numpy as np
 
 from hyperspy_stereo.neural.device import full_precision, working_precision
 from hyperspy_stereo.neural.tiles import in_tiles
-from hyperspy_stereo.runtime.progress import running_clock
+from hyperspy_stereo.runtime.progress import announce
 
 MODEL = "facebook/dinov2-small"
 FILE = "model.safetensors"
@@ -111,7 +111,7 @@ def load_encoder(device: str = "cpu", folder: str | os.PathLike | None = None) -
             file = _find_file(folder)
             _check_file(file)
         if device not in _encoders:
-            with running_clock("Loading DINOv2"):
+            with announce("Loading DINOv2"):
                 _encoders[device] = Encoder(file, device)
         return _encoders[device]
 

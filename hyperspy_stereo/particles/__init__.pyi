@@ -1,5 +1,4 @@
-import hyperspy_stereo.signals.results.cloud
-
+from .cloud import ParticleCloud as ParticleCloud
 from .detection.classical import contour_particles as contour_particles
 from .detection.classical import hough_particles as hough_particles
 from .detection.matched import detect_particles as detect_particles
@@ -14,5 +13,3 @@ from .matching import ViewErrors as ViewErrors
 from .profile import Detections as Detections
 from .profile import ParticleShape as ParticleShape
 from .reconstruction import reconstruct_particles as reconstruct_particles
-
-ParticleCloud = hyperspy_stereo.signals.results.cloud.ParticleCloud

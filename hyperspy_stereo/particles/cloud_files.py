@@ -29,7 +29,7 @@ from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
 from hyperspy_stereo.runtime.provenance import record_from_text
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 
 SUFFIXES = (".csv", ".vtp", ".xyz")

@@ -10,7 +10,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.points import as_choice
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 OF_EACH = (
     *("points", "radius", "sigma_radius", "sigma", "intensity", "significance"),

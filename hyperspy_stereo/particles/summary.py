@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.runtime.summaries import format_length, format_with_error, html_table
+from hyperspy_stereo.runtime.markup import html_table
+from hyperspy_stereo.runtime.summaries import format_length, format_with_error
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 
 def cloud_figures(cloud: ParticleCloud) -> list[tuple[str, str]]:

@@ -12,7 +12,8 @@ from matplotlib.patches import Circle, Ellipse
 from matplotlib.patheffects import withStroke
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.plotting.overlay import boxed_text, image_axes, scale_bar, stretch
+from hyperspy_stereo.image.grey_levels import stretch
+from hyperspy_stereo.plotting.overlay import boxed_text, image_axes, scale_bar
 from hyperspy_stereo.plotting.style import EYES, KIKUCHI, OKABE_ITO
 
 

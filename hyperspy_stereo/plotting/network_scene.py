@@ -20,6 +20,7 @@ from hyperspy_stereo.geometry.affine import (
     invert_affine,
 )
 from hyperspy_stereo.geometry.views import projection_matrices
+from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.density import has_fitted_faces
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -36,7 +37,6 @@ from hyperspy_stereo.plotting.overlay import (
     show_refocused,
     show_series_image,
     shows_refocused,
-    stretch,
     views_of,
 )
 from hyperspy_stereo.plotting.plane_meshes import with_planes

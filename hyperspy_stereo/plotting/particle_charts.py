@@ -18,8 +18,8 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal, new_f
 if TYPE_CHECKING:
     import pandas as pd
 
+    from hyperspy_stereo.particles.cloud import ParticleCloud
     from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
 
 
 def plot_particle_image(

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
     from hyperspy_stereo.widgets.view3d import View3D
 
 

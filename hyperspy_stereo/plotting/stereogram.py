@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import matplotlib.pyplot as plt
 import numpy as np
-from hyperspy.api import preferences
 from matplotlib.collections import LineCollection
 from matplotlib.colors import to_rgba
 
@@ -15,7 +14,7 @@ from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
 from hyperspy_stereo.plotting.style import OKABE_ITO
-from hyperspy_stereo.runtime.progress import running_clock
+from hyperspy_stereo.runtime.progress import announce
 
 if TYPE_CHECKING:
     from orix.plot import StereographicPlot
@@ -64,7 +63,7 @@ def plot_stereogram(
     >>> plot_stereogram(network.in_crystal(foil)).name
     'stereographic'
     """
-    with running_clock("Importing orix", preferences.General.show_progressbar):
+    with announce("Importing orix"):
         import orix.plot  # noqa: F401 - registers the projection
         from orix.vector import Vector3d
 

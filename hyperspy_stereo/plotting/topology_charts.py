@@ -12,7 +12,8 @@ from matplotlib.colors import to_rgb
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 
-from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
+from hyperspy_stereo.image.grey_levels import stretch
+from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey
 from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, chart_axes, literal
 from hyperspy_stereo.topology.verdict import Source, list_differences, name_kinds
 

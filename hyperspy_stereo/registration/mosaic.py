@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import combinations
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
 from scipy import fft, signal
@@ -175,3 +175,31 @@ def _grain(image: np.ndarray) -> float:
     """Pixels per independent sample: the sum of the squared autocorrelation."""
     power = np.abs(fft.fft2(image)) ** 2
     return float(image[0].size * (power**2).sum() / max(power.sum(), 1e-100) ** 2)
+
+
+def join_arrays(arrays: Sequence[Any], corners: np.ndarray) -> Any:
+    """Return images or scans as one, with their `corners` (n, 2) at a row and a column."""
+    import dask.array as da
+
+    is_lazy = hasattr(arrays[0], "dask")
+    sizes = np.array([array.shape[:2] for array in arrays])
+    shape = tuple((corners + sizes).max(axis=0).tolist())
+    # Each pixel belongs to the array whose middle is nearest.
+    owner, nearest = np.full(shape, -1), np.full(shape, np.inf)
+    windows = [np.s_[y : y + h, x : x + w] for (y, x), (h, w) in zip(corners, sizes, strict=True)]
+    for number, (window, size) in enumerate(zip(windows, sizes, strict=True)):
+        distance = np.linalg.norm(np.indices(size) - (size[:, None, None] - 1) / 2, axis=0)
+        owner[window][distance < nearest[window]] = number
+        nearest[window] = np.minimum(nearest[window], distance)
+    pattern = arrays[0].shape[2:]
+    data = (da if is_lazy else np).zeros((*shape, *pattern), dtype=arrays[0].dtype)
+    for number, (array, window) in enumerate(zip(arrays, windows, strict=True)):
+        if is_lazy:
+            widths = [(int(w.start), int(n - w.stop)) for w, n in zip(window, shape, strict=True)]
+            padded = da.pad(da.asarray(array), widths + [(0, 0)] * len(pattern))
+            own = da.from_array((owner == number).reshape(shape + (1,) * len(pattern)))
+            data = da.where(own, padded, data)
+        else:
+            own = owner[window] == number
+            data[window][own] = np.asarray(array)[own]
+    return data

@@ -39,18 +39,6 @@ def active_client() -> Any:
         return None
 
 
-def computed(*collections: Any) -> tuple:
-    """Return what ``dask.compute`` does, without importing ``distributed`` to look for a client.
-
-    That import is slow, and who has a client has made it already.
-    """
-    import dask.threaded
-
-    is_chosen = "distributed" in sys.modules or dask.config.get("scheduler", None) is not None
-    scheduler = None if is_chosen else dask.threaded.get
-    return dask.compute(*collections, traverse=False, scheduler=scheduler)
-
-
 def choose_reading_scheduler(image: Any) -> str | None:
     """Return the scheduler that reads a lazy image here, unless a cluster has its data already.
 

@@ -6,6 +6,7 @@ import hashlib
 import re
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from types import ModuleType
@@ -17,7 +18,7 @@ from numba.core import event
 from numba.core.registry import cpu_target
 from numba.extending import register_jitable
 
-from hyperspy_stereo.runtime.kernel_cache import guard_kernel
+from hyperspy_stereo.runtime.kernel_cache import KernelCache
 
 _PREFIX = "hyperspy_stereo."
 # Signs that the functions of a file can become a part of a kernel.
@@ -53,19 +54,13 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
     Allocations, methods of arrays and assignments to slices each add much to the time that a kernel
     takes to compile: leave them to the Python that calls it.
     """
-    options = _known({"no_cfunc_wrapper": True} | options)
 
     def decorate(function: Callable) -> Callable:
-        try:
-            kernel = numba.njit(cache=True, **options)(function)
-        except RuntimeError:  # no folder can be written: it is compiled in each process
-            return numba.njit(**options)(function)
-        # Not public: where a version of numba keeps it elsewhere, its own rule is left.
-        kept = getattr(getattr(kernel, "_cache", None), "_cache_file", None)
-        is_digested = bool(_read_kernel_module(function.__module__)[0])
-        if is_digested and kept is not None and hasattr(kept, "_source_stamp"):
-            kept._source_stamp = _digest_of_parts(function.__module__)
-        guard_kernel(kernel)
+        kernel = numba.njit(**{"no_cfunc_wrapper": True} | options)(function)
+        with suppress(RuntimeError):  # no folder can be written: it is compiled in each process
+            kernel._cache = KernelCache(function)
+            if _read_kernel_module(function.__module__)[0]:
+                kernel._cache._cache_file._source_stamp = _digest_of_parts(function.__module__)
         return kernel
 
     return decorate
@@ -73,19 +68,7 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
 
 def compiled_part(**options: Any) -> Callable[[Callable], Callable]:
     """Decorate a function that only compiled code calls; it is kept as a part of its callers."""
-    return register_jitable(**_known({"inline": "never"} | options))
-
-
-def _known(options: dict[str, Any]) -> dict[str, Any]:
-    """Drop options that are not public and only for speed, if this numba would refuse them."""
-    unknown = [name for name in ("_nrt", "no_cfunc_wrapper") if not _knows_option(name)]
-    return {name: value for name, value in options.items() if name not in unknown}
-
-
-@cache
-def _knows_option(name: str) -> bool:
-    known = getattr(getattr(numba.njit(lambda: None), "targetdescr", None), "options", None)
-    return hasattr(known, name)
+    return register_jitable(**{"inline": "never"} | options)
 
 
 @cache

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping
 from functools import wraps
@@ -44,6 +45,10 @@ def records_doubts(
                 result = function(*args, **kwargs)
                 return add_doubts(result, step, doubts, replaces)
 
+        signature = inspect.signature(function)
+        if "cls" in signature.parameters:  # unwrapping a bound class method would unbind it
+            vars(run)["__signature__"] = signature
+            del vars(run)["__wrapped__"]
         return run
 
     return decorate

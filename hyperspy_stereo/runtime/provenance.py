@@ -60,6 +60,8 @@ NOT_SETTINGS = (
     "causes",
 )
 
+BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
+
 
 class WithProvenance:
     """Base of results that know where they come from."""

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
-from collections.abc import Sequence
-from html import escape
+import re
+import sys
+import unicodedata
 
 import numpy as np
 
 from hyperspy_stereo.runtime.units import METRES
 
 SUPERSCRIPTS = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
-CARD_STYLE = "display:flex;flex-wrap:wrap;gap:12px;align-items:flex-start"
-DOUBT_STYLE = "border-left:3px solid #E69F00;padding-left:8px;margin-top:6px;max-width:60em"
+PLAIN_SIGNS = str.maketrans({"±": "+/-", "×": "x", "·": ".", "−": "-", "°": " deg", "μ": "u"})
 
 
 def format_with_error(value: float, error: float, units: str) -> str:
@@ -68,26 +67,9 @@ def describe_explained(explained: float | None) -> str:
     return "could not be judged, as the scan has too little contrast above the noise"
 
 
-def html_table(caption: str, figures: list[tuple[str, str]]) -> str:
-    """Names and values as a table for notebooks."""
-    rows = "".join(
-        f"<tr><th style='text-align:left'>{escape(name)}</th>"
-        f"<td style='text-align:left'>{escape(value)}</td></tr>"
-        for name, value in figures
-    )
-    return f"<table><caption>{escape(caption)}</caption>{rows}</table>"
-
-
-def html_card(
-    caption: str, figures: list[tuple[str, str]], picture: bytes | None, doubts: Sequence[str]
-) -> str:
-    """Return a PNG `picture` beside a table for notebooks, above a list of doubts."""
-    html = html_table(caption, figures)
-    if picture is not None:
-        source = f"data:image/png;base64,{b64encode(picture).decode()}"
-        image = f'<img alt="{escape(caption)}" src="{source}" style="flex:none;margin:0">'
-        html = f'<div style="{CARD_STYLE}">{image}<div style="flex:1 1 22em">{html}</div></div>'
-    if doubts:
-        items = "".join(f"<li>{escape(text)}</li>" for text in doubts)
-        html += f'<div style="{DOUBT_STYLE}"><b>Mind</b><ul style="margin:0">{items}</ul></div>'
-    return html
+def printable(text: str) -> str:
+    """Return a summary, in ASCII unless the output takes UTF: a file on Windows does not."""
+    if (getattr(sys.stdout, "encoding", None) or "utf").lower().startswith("utf"):
+        return text
+    text = unicodedata.normalize("NFKD", re.sub("[⁻⁰¹²³⁴⁵⁶⁷⁸⁹]+", r"^\g<0>", text))
+    return text.translate(PLAIN_SIGNS).encode("ascii", "ignore").decode()

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import copy_context
 from functools import cache
-from threading import Lock, get_ident
-from typing import Any, Generic, TypeVar
+from threading import Lock
+from typing import Any, TypeVar
 
 import numba
 from threadpoolctl import ThreadpoolController
@@ -19,7 +18,6 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 _lock = Lock()
-_busy: set[int] = set()  # the threads that take up a core
 # The number of torch's threads before any share was taken, once for each who has one now.
 _before: list[int] = []
 # What gives BLAS its threads back, once for each who limits them now.
@@ -39,65 +37,12 @@ def thread_count() -> int:
 def in_threads(function: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
     """Apply a function to items, as many at once as numba may use threads."""
     items = list(items)
-    number = min(thread_count(), len(items))
-    if number < 2:
+    n_threads = min(thread_count(), len(items))
+    if n_threads < 2:
         return [function(item) for item in items]
-    with shared_threads(number):
-        return _Team(function, items).run()
-
-
-class _Team(Generic[Item, Result]):
-    """The calling thread works through some items, and each core that falls idle joins it.
-
-    So a nested loop starts no threads while an outer one keeps all cores busy.
-    """
-
-    def __init__(self, function: Callable[[Item], Result], items: list[Item]) -> None:
-        self._function, self._waiting = function, deque(enumerate(items))
-        self._n_cores = thread_count()
-        self._results: dict[int, Result] = {}
-        self._helpers: list[Future] = []
-        self._pool = ThreadPoolExecutor(self._n_cores)
-
-    def run(self) -> list[Result]:
-        with self._pool, counted_as(is_busy=True):
-            self._work()
-            with counted_as(is_busy=False):
-                for helper in self._helpers:  # the list may still grow
-                    helper.result()
-        return [self._results[number] for number in range(len(self._results))]
-
-    def _work(self) -> None:
-        try:
-            while (taken := self._take()) is not None:
-                number, item = taken
-                self._results[number] = self._function(item)
-        finally:
-            with _lock:
-                self._waiting.clear()  # after an error, the others stop too
-
-    def _take(self) -> tuple[int, Item] | None:
-        with _lock:
-            taken = self._waiting.popleft() if self._waiting else None
-            if self._waiting and len(_busy) < self._n_cores:
-                self._helpers.append(self._pool.submit(copy_context().run, self._help))
-            return taken
-
-    def _help(self) -> None:
-        with counted_as(is_busy=True):
-            self._work()
-
-
-@contextmanager
-def counted_as(is_busy: bool) -> Iterator[None]:
-    """Tell the loops of `in_threads` whether the calling thread takes up a core during a block."""
-    thread = get_ident()
-    was_busy = thread in _busy
-    (_busy.add if is_busy else _busy.discard)(thread)
-    try:
-        yield
-    finally:
-        (_busy.add if was_busy else _busy.discard)(thread)
+    context = copy_context()  # in which the running step collects its doubts
+    with shared_threads(n_threads), ThreadPoolExecutor(n_threads) as pool:
+        return list(pool.map(lambda item: context.copy().run(function, item), items))
 
 
 @contextmanager

@@ -30,6 +30,7 @@ ALSO_CALLED = {
 # lies beyond are numbers that stand for "unknown", and the dots per inch of a printer.
 SMALLEST, LARGEST = 1e-13, 1e-5
 MAX_PIXEL_NM = 200.0  # that can show a dislocation
+ENERGY_LIMITS_KEV = (20.0, 3000.0)
 
 
 def length_name(units: object) -> str | None:

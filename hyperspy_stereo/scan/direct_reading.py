@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import NDArray
 
+from hyperspy_stereo.files.lazy_sources import memory_maps
 from hyperspy_stereo.scan.kernels import BUFFER_BYTES, Runs, read_frames, sum_from_file, window_of
-from hyperspy_stereo.scan.source_files import memory_maps
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -8,7 +8,12 @@ from __future__ import annotations
 
 import numpy as np
 
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+from hyperspy_stereo.scan.cleaning.record import Cleaning
+from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.scan.rectified import rectify, rectify_many
 
 LAYOUT = "light field"
 # Middles of the rows from that of the band, in units of `row_pitch`; wider where less happens.
@@ -121,3 +126,34 @@ def light_field_masks(
     masks = np.zeros((len(grid), shape[0] * shape[1]), np.float32)
     masks[:, pixels] = weights[tuple(grid.T)]
     return masks.reshape(-1, *shape), grid
+
+
+def cleaned_views(views: np.ndarray, cleaning: Cleaning, warn: bool = True) -> np.ndarray:
+    """Correct dose and order of the views (V, Ny, Nx) of a scan, and fill its lost frames."""
+    views = cleaning.corrected(views)
+    if warn:
+        warn_of_lost_frames(views)
+    return without_lost_frames(views)
+
+
+def warn_of_lost_frames(views: np.ndarray) -> bool:
+    """Warn if views (V, Ny, Nx) have lost frames, and return whether they have."""
+    lost = lost_frames(views)
+    if lost.any():
+        report_doubt(
+            f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
+            ImageQualityWarning,
+        )
+    return bool(lost.any())
+
+
+def clean_and_rectify(
+    views: np.ndarray,
+    cleaning: Cleaning,
+    azimuth: float,
+    many: bool,
+    displacement: np.ndarray | None,
+    warn: bool = True,
+) -> np.ndarray:
+    views = cleaned_views(views, cleaning, warn)
+    return rectify_many(views, azimuth, displacement) if many else rectify(views, azimuth)[0]

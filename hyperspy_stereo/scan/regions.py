@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -234,3 +235,19 @@ def best_detector(one: ArrayLike, other: ArrayLike, centre: tuple[float, float])
     rings = np.abs(signal - signal[:, None]) / spread
     mask /= np.abs(mask).max() or 1.0
     return BestDetector(mask, best, float(rings.max()), float(rings[0].max()))
+
+
+def principal_images(scans: Sequence[np.ndarray]) -> list[np.ndarray]:
+    """Three virtual images of each scan: the principal components of its patterns."""
+    sums = []
+    for scan in scans:
+        own = np.sqrt(np.maximum(block_sums(scan, 8), 0) + 3 / 8)
+        # What changes slowly over the scan is the motion of the beam on the detector.
+        y, x = np.meshgrid(*(np.linspace(-1, 1, n) for n in own.shape[1:]), indexing="ij")
+        slow = np.column_stack([part.ravel() for part in (x**0, x, y, x * y, x**2, y**2)])
+        values = own.reshape(len(own), -1).T
+        rest = values - slow @ np.linalg.lstsq(slow, values, rcond=None)[0]
+        sums.append(rest.T.reshape(own.shape))
+    flat = np.concatenate([own.reshape(len(own), -1) for own in sums], axis=1)
+    vectors = np.linalg.eigh(np.cov(flat))[1].T[-3:]
+    return [np.tensordot(vectors, own, 1) for own in sums]

@@ -17,6 +17,8 @@ from scipy import ndimage
 from hyperspy_stereo.geometry.views import as_incidence
 from hyperspy_stereo.scan.line_shifts import band_pass
 
+MIN_SAME_LIKENESS = 0.8  # of views whose contrast is the same whatever their direction
+
 
 @dataclass(frozen=True)
 class ContrastLimits:

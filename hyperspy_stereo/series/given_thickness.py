@@ -9,10 +9,10 @@ import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.runtime.arguments import number_array
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 LIMITS_NM = (10.0, 5000.0)
@@ -29,7 +29,7 @@ class GivenThickness(NamedTuple):
     def checked(cls, given: Length | Sequence[Length]) -> GivenThickness:
         """Read the argument ``foil_thickness``."""
         in_nm = as_lengths(given, "foil_thickness", "nm")
-        numbers = np.ravel(checks.number_array(in_nm, "foil_thickness"))
+        numbers = np.ravel(number_array(in_nm, "foil_thickness"))
         lowest, highest = LIMITS_NM
         if len(numbers) > 2 or not (
             numbers.size and lowest <= numbers[0] <= highest and 0 <= numbers[-1] <= numbers[0]

@@ -18,6 +18,7 @@ from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.runtime.doubt_records import set_doubts
 from hyperspy_stereo.runtime.doubts import report_doubts
+from hyperspy_stereo.runtime.progress import announce, shows_progress
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs.fitting import reconstruct_images
@@ -35,7 +36,6 @@ from hyperspy_stereo.series.scans.fitting import (
     has_narrow_probe,
     reconstruct_scans,
 )
-from hyperspy_stereo.signals import checks
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -238,7 +238,7 @@ def reconstruct_series(
         keep_look_alikes=keep_look_alikes,
         foil_thickness=None if foil_thickness is None else GivenThickness.checked(foil_thickness),
         min_probability=min_probability,
-        show_progressbar=checks.wanted(show_progressbar),
+        show_progressbar=shows_progress(show_progressbar),
         device=device,
         weights=weights,
     )
@@ -260,7 +260,7 @@ def reconstruct_series(
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
     remarks = Remarks()
     try:
-        with remarks.of(), checks.clock("Opening the files", options.show_progressbar):
+        with remarks.of(), announce("Opening the files", options.show_progressbar):
             signals, noted = open_series(scans, notes, typed, material.hexagonal)
         network = _reconstruct(signals, material, noted, options, remarks)
         with remarks.of():
@@ -299,7 +299,7 @@ def _reconstruct(
 def _reconstruct_as_images(
     signals: list[Any], crystal: Crystal, notes: OperatorNotes, options: Options, remarks: Remarks
 ) -> DislocationNetwork:
-    with remarks.of(), checks.clock("Reading the images", options.show_progressbar):
+    with remarks.of(), announce("Reading the images", options.show_progressbar):
         if options.microscope is not None:
             notes = replace(notes, **reuse_calibration(options.microscope, signals[0], notes))
         return reconstruct_images(signals, crystal, notes, options)

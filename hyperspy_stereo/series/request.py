@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.engines.joint_fit.result.threshold import check_probability
 from hyperspy_stereo.series.given_thickness import GivenThickness
-from hyperspy_stereo.signals.results.threshold import check_probability
 
 if TYPE_CHECKING:
     from hyperspy.roi import BaseROI

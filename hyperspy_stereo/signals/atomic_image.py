@@ -10,22 +10,23 @@ from hyperspy.signals import LazySignal2D, Signal2D
 from tqdm import tqdm
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.columns.counting import particles_among
 from hyperspy_stereo.columns.dark_field.finder import find_by_fit
-from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
-from hyperspy_stereo.columns.image_kind import finite_window, kind_of_image
+from hyperspy_stereo.columns.frames.doubts import warn_of_columns, warn_of_frames
+from hyperspy_stereo.columns.frames.frame_sums import choose_frames_to_add
+from hyperspy_stereo.columns.frames.image_kind import choose_mode, finite_window
 from hyperspy_stereo.columns.neural_finder import find_by_network
-from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.columns.phase_contrast.pooling import pool_frames
+from hyperspy_stereo.files.axes import angstrom_per_unit
 from hyperspy_stereo.geometry.lengths import Length, as_length
-from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.inputs.checks import finite_image, has_contrast, image_array
+from hyperspy_stereo.image.inputs.limits import check_size
 from hyperspy_stereo.image.noise.film_frames import FrameSurvey, measure_frames
 from hyperspy_stereo.runtime.doubt_records import records_doubts
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.progress import shows_progress
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning, RecordedWarning
 from hyperspy_stereo.scan.regions import Regions
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
+from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, frame_of
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.regions import texture_regions
 
@@ -33,12 +34,6 @@ from hyperspy_stereo.signals.steps.regions import texture_regions
 MODES = ("auto", "HAADF", "HRTEM")
 #: Largest pixel in which single columns can be seen, Angstrom.
 COARSEST = 1.0
-#: Signal-to-noise ratio of a pixel of 0.25 Angstrom below which hardly a column is found.
-FAINTEST = 0.9
-#: Cross-section over its error that the median column of a dark-field frame needs.
-READABLE_SIGNIFICANCE = 7.0
-#: Variation of the support, in median cross-sections, above which counts are affected.
-MAX_UNEVEN_SUPPORT = 0.15
 
 
 class AtomicImage(SafeSaving, Signal2D):
@@ -116,15 +111,15 @@ class AtomicImage(SafeSaving, Signal2D):
         check_size(self.data.shape, "detect_columns")
         spacing = self._checked_spacing(spacing, pixel)
         series = self._without_nan_border()
-        film_mean, show = None, _checks.wanted(show_progressbar)
+        film_mean, show = None, shows_progress(show_progressbar)
         n_frames = max(series.axes_manager.navigation_size, 1)
         survey = FrameSurvey(np.ones(1, bool))
         if n_frames > 1:
             statistics = measure_frames(_read_frames(series, show))
             survey = statistics.survey(is_bright_field=False)
         first = frame_of(series, int(survey.is_whole.argmax()))
-        _checks.finite_image(_checks.image_array(first, "the image"), "the image")
-        _checks.has_contrast(first, "The image")
+        finite_image(image_array(first, "the image"), "the image")
+        has_contrast(first, "The image")
         mode = self._mode(first, pixel) if mode == "auto" else mode
         if spacing is not None and mode != "HAADF":
             raise ValueError(
@@ -132,9 +127,9 @@ class AtomicImage(SafeSaving, Signal2D):
             )
         if n_frames > 1 and mode == "HRTEM":
             survey = statistics.survey(is_bright_field=True)
-        _warn_of_frames(survey)
+        warn_of_frames(survey)
         if add is None:
-            add = self._frames_to_add(first, pixel, mode, spacing)
+            add = choose_frames_to_add(first, n_frames, pixel, mode, spacing)
             if mode == "HRTEM" and survey.is_whole.sum() > 1:
                 film_mean = series._mean_if_still(survey, pixel, add, show)
                 add = add if film_mean is None else 1
@@ -163,7 +158,7 @@ class AtomicImage(SafeSaving, Signal2D):
         result.metadata.set_item("Stereo.Columns.is_film", film_mean is not None)
         result.metadata.set_item("Stereo.Columns.frames_added", int(add))
         result.metadata.set_item("Stereo.version", __version__)
-        _warn(shown, [in_shown, *found], mode, pixel, is_film=film_mean is not None)
+        warn_of_columns(shown, [in_shown, *found], mode, pixel, is_film=film_mean is not None)
         return result
 
     def regions(
@@ -191,7 +186,7 @@ class AtomicImage(SafeSaving, Signal2D):
 
     def _checked_pixel(self) -> float:
         """The size of a pixel in Angstrom, of images in which columns can be sought."""
-        pixel = self.axes_manager.signal_axes[0].scale * angstrom(self)
+        pixel = self.axes_manager.signal_axes[0].scale * angstrom_per_unit(self)
         if pixel > COARSEST:
             raise ValueError(
                 f"pixels of {pixel:.3g} Angstrom are too large to see single columns; 0.1 to 0.4 "
@@ -210,7 +205,7 @@ class AtomicImage(SafeSaving, Signal2D):
             return None
         units = self.axes_manager.signal_axes[0].units
         spacing = as_length(spacing, "spacing", units)
-        in_angstrom = spacing * angstrom(self)
+        in_angstrom = spacing * angstrom_per_unit(self)
         if not 2 * pixel <= in_angstrom <= min(self.axes_manager.signal_shape) * pixel / 2:
             raise ValueError(
                 f"spacing is {spacing:g} {units}, which is {in_angstrom / pixel:.3g} px; it must "
@@ -236,27 +231,7 @@ class AtomicImage(SafeSaving, Signal2D):
         )
         if known.upper() in ("STEM", "TEM"):
             return "HAADF" if known.upper() == "STEM" else "HRTEM"
-        mode, is_sure = kind_of_image(image, pixel)
-        if not is_sure:
-            other = "HRTEM" if mode == "HAADF" else "HAADF"
-            report_doubt(
-                f"The image is taken for {mode}, but its contrast is ambiguous. Say "
-                f"which it is: detect_columns({mode!r}) or detect_columns({other!r}).",
-                ImageQualityWarning,
-            )
-        return mode
-
-    def _frames_to_add(
-        self, image: np.ndarray, pixel: float, mode: str, spacing: float | None
-    ) -> int:
-        size = self.axes_manager.navigation_size
-        if size < 2:
-            return 1
-        if mode == "HRTEM":
-            shortfall = 3.0 / (signal_to_noise(image) * 0.25 / pixel)
-        else:
-            shortfall = READABLE_SIGNIFICANCE / _median_significance(image, pixel, spacing)
-        return int(np.clip(np.ceil(shortfall**2), 1, size))
+        return choose_mode(image, pixel)
 
     def _mean_if_still(
         self, survey: FrameSurvey, pixel: float, add: int, show: bool
@@ -312,73 +287,5 @@ def _read_frames(series: Signal2D, show: bool) -> Iterator[np.ndarray]:
     is_shown = show and n_frames > 1
     for number in tqdm(range(n_frames), desc="Frames read", delay=2.0, disable=not is_shown):
         image = frame_of(series, number)
-        _checks.finite_image(image, f"frame {number}")
+        finite_image(image, f"frame {number}")
         yield image
-
-
-def _warn_of_frames(survey: FrameSurvey) -> None:
-    if len(broken := np.flatnonzero(~survey.is_whole)):
-        report_doubt(
-            f"These frames are blank or unfinished, and are not used: frame "
-            f"{', '.join(map(str, broken))}. In an HRTEM film, their counts follow from those of "
-            "the other frames.",
-            ImageQualityWarning,
-        )
-    if survey.lag > 1:
-        report_doubt(
-            f"The frames are not independent: {survey.redundancy:.1f} of them share the noise of "
-            "one, as repeated or averaged frames do. The changes in an HRTEM film allow for that, "
-            "but their times are less sharp. If you can, give the frames as they were recorded.",
-            ImageQualityWarning,
-        )
-
-
-def _median_significance(image: np.ndarray, pixel: float, spacing: float | None) -> float:
-    """Return cross-section over error of the median column of a dark-field frame."""
-    invisible = 1.0
-    try:
-        found = find_by_fit(image, pixel, spacing)
-    except ValueError:  # a single frame shows no lattice
-        return invisible
-    ratios = found.cross_section / found.cross_section_sigma
-    return max(float(np.median(ratios)), invisible) if len(found) else invisible
-
-
-def _warn(
-    image: np.ndarray, found: list[FoundColumns], mode: str, pixel: float, is_film: bool
-) -> None:
-    """Warn of what makes columns or their counts wrong."""
-    if not any(len(each) for each in found):
-        report_doubt(
-            f"no column was found in this {mode} image. If it is of the other kind, say so: "
-            f"detect_columns({'HRTEM' if mode == 'HAADF' else 'HAADF'!r}).",
-            ImageQualityWarning,
-        )
-    if (number := particles_among(found[0].places)) > 1:
-        report_doubt(
-            f"the columns form {number} separate particles, whose atoms would be counted as those "
-            "of one: crop the image to each of them with isig[...].",
-            ImageQualityWarning,
-        )
-    if (uneven := found[0].uneven_support) > MAX_UNEVEN_SUPPORT:
-        report_doubt(
-            f"The support varies under the particle by {uneven:.0%} of a typical column. It was "
-            "interpolated from the surroundings, so counts are less certain than stated.",
-            ImageQualityWarning,
-        )
-    if mode == "HRTEM":
-        ratio = signal_to_noise(image) * 0.25 / pixel
-        if ratio < FAINTEST:
-            report_doubt(
-                f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "
-                f"({16 * ratio**2:.0f} electrons per square Angstrom), and below 1 many columns "
-                "are missed or false: add more frames.",
-                ImageQualityWarning,
-            )
-        elif ratio > 1.5 * CLEAREST and not is_film:  # whose mean is clear by its many frames
-            report_doubt(
-                f"the signal-to-noise ratio is {ratio:.3g} in a pixel of 0.25 Angstrom, a higher "
-                f"dose than the U-Net was trained on (up to {CLEAREST:g}): check the result with "
-                "plot(). If the image was filtered, give it as it was recorded.",
-                ImageQualityWarning,
-            )

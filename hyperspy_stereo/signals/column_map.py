@@ -13,24 +13,26 @@ import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 from scipy import ndimage as ndi
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns import counting, counts, editing, mixture, shapes
-from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials, peaks_share_a_row
+from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials
 from hyperspy_stereo.columns.found import FoundColumns
+from hyperspy_stereo.columns.frames.doubts import warn_of_jumps
 from hyperspy_stereo.columns.lattice import find_lattice, strain
 from hyperspy_stereo.columns.multislice import Optics
 from hyperspy_stereo.columns.phase_contrast import wave_counts
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.columns.scattering import ScanSettings
+from hyperspy_stereo.files.axes import angstrom_per_unit
+from hyperspy_stereo.files.stated.microscope_tags import (
+    read_convergence_angle,
+    read_detector_angles,
+)
+from hyperspy_stereo.runtime.arguments import number_array, real_number
 from hyperspy_stereo.runtime.doubt_records import records_doubts
-from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.progress import shows_progress
 from hyperspy_stereo.runtime.provenance import record_of
-from hyperspy_stereo.runtime.units import METRES, length_name
-from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps.settings.tags import read_convergence_angle, read_detector_angles
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -38,7 +40,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.crystal.structure import Crystal
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 TABLE = "Stereo.Columns"
 #: Columns of a map's table that users see; the others are for its methods.
@@ -54,24 +56,6 @@ DETECTED = (
 )
 #: Columns of a map's table that are lengths; the metadata hold them in Angstrom.
 LENGTHS = ("x", "y", "sigma_x", "sigma_y", "width")
-
-
-def angstrom(signal: Signal2D) -> float:
-    """How many Angstrom the unit of the image's axes is, after a check that it is a length."""
-    x, y = signal.axes_manager.signal_axes
-    name = length_name(x.units)
-    if name is None or length_name(y.units) != name:
-        raise ValueError(
-            f"the pixels of this image are not calibrated (units: {x.units}, {y.units}); say how "
-            "large they are before columns are searched: for axis in s.axes_manager.signal_axes: "
-            "axis.scale, axis.units = 0.25, 'Å'"
-        )
-    if not np.isclose(x.scale, y.scale, rtol=0.01):
-        raise ValueError(
-            f"pixels must be square, but are {x.scale:g} x {y.scale:g} {x.units}: rebin() the "
-            "image, or correct its axes."
-        )
-    return METRES[name] * 1e10
 
 
 def frame_of(signal: Signal2D, number: int) -> np.ndarray:
@@ -155,7 +139,7 @@ class ColumnMap(SafeSaving, Signal2D):
         ValueError
             If a position is outside the image or that of a known column, or there is no such frame.
         """
-        positions = np.atleast_2d(_checks.number_array(positions, "positions"))
+        positions = np.atleast_2d(number_array(positions, "positions"))
         axes, times = self.axes_manager.signal_axes, self._times()
         low, high = np.array([(axis.low_value, axis.high_value) for axis in axes]).T
         if positions.shape[1:] != (2,) or not ((positions >= low) & (positions <= high)).all():
@@ -164,7 +148,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 f"{high.round(3).tolist()} {axes[0].units}; got {positions.tolist()}."
             )
         self._check_frame(frame)
-        in_angstrom = positions * angstrom(self)
+        in_angstrom = positions * angstrom_per_unit(self)
         table = editing.with_columns(self._detected_table(), in_angstrom, frame, times[frame])
         return self._edited(table, [frame])
 
@@ -205,7 +189,7 @@ class ColumnMap(SafeSaving, Signal2D):
 
     def _pixel(self) -> float:
         """Size of a pixel, Angstrom."""
-        return self.axes_manager.signal_axes[0].scale * angstrom(self)
+        return self.axes_manager.signal_axes[0].scale * angstrom_per_unit(self)
 
     def _times(self) -> np.ndarray:
         series = self.axes_manager.navigation_axes
@@ -219,7 +203,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 "there are no columns to count: look at plot(), and give detect_columns() a "
                 "particle of six columns or more, or more frames."
             )
-        table[table.columns.intersection(LENGTHS)] *= angstrom(self)
+        table[table.columns.intersection(LENGTHS)] *= angstrom_per_unit(self)
         if "detected_x" in table:
             table[["x", "y"]] = table[["detected_x", "detected_y"]]
         return table[[name for name in DETECTED if name in table]]
@@ -235,7 +219,7 @@ class ColumnMap(SafeSaving, Signal2D):
             )
         table = pd.DataFrame({k: np.atleast_1d(v) for k, v in node.Table.as_dictionary().items()})
         for name in table.columns.intersection(LENGTHS):
-            table[name] /= angstrom(self)
+            table[name] /= angstrom_per_unit(self)
         inside = np.ones(len(table), bool)
         for name, each in zip("xy", self.axes_manager.signal_axes, strict=True):
             share = (table[name] - each.offset) / each.scale
@@ -249,28 +233,12 @@ class ColumnMap(SafeSaving, Signal2D):
     def _corner(self) -> np.ndarray:
         """x and y of the outer corner of the first pixel, Angstrom."""
         axes = self.axes_manager.signal_axes
-        return angstrom(self) * np.array([axis.offset - axis.scale / 2 for axis in axes])
+        return angstrom_per_unit(self) * np.array([axis.offset - axis.scale / 2 for axis in axes])
 
     def _keep_columns(self, found: list[FoundColumns], mode: str) -> None:
         """Write what was found in each frame into the metadata."""
         corner = self._corner()
-        known = np.zeros((0, 2))  # positions of all columns so far, Angstrom
-        parts = []
-        times = self._times()
-        for frame, each in enumerate(found):
-            number = np.arange(len(each)) + len(known)
-            if len(known) and len(each):
-                gap, nearest = cKDTree(known).query(each.places)
-                number = np.where(gap < editing.SAME_COLUMN_ANGSTROM, nearest, -1)
-                number[number < 0] = len(known) + np.arange((number < 0).sum())
-            known = np.vstack([known, each.places[number >= len(known)]])
-            own = {
-                "frame": np.full(len(each), frame),
-                "time": np.full(len(each), float(times[frame])),
-                "column": number,
-            }
-            parts.append(own | each.as_table(corner))
-        table = {key: np.concatenate([part[key] for part in parts]) for key in parts[0]}
+        table = editing.tabulate_columns(found, self._times(), corner)
         self.metadata.set_item(TABLE, {"mode": mode, "Table": table})
         if found[0].spacing is not None:
             self.metadata.set_item(f"{TABLE}.lattice_spacing", found[0].spacing)
@@ -371,7 +339,7 @@ class ColumnMap(SafeSaving, Signal2D):
         if self._is_dark_field() and components is not None:
             counted, components = counts.counts_by_histogram(table, projection, components)
         elif self._is_dark_field():
-            beam = None if beam is None else _checks.real_number(beam, "beam", "unit of the image")
+            beam = None if beam is None else real_number(beam, "beam", "unit of the image")
             try:
                 scale = self._beam_intensity(table, beam, getattr(detector, "data", detector))
                 settings = self._scan_settings(energy, convergence_angle, detector_angles, curve)
@@ -386,7 +354,7 @@ class ColumnMap(SafeSaving, Signal2D):
                     "The contrast of the columns depends on the beam energy, which the metadata "
                     "lack: give it in keV, count_atoms(..., beam_energy=300)."
                 )
-            lens, show = optics or Optics(), _checks.wanted(show_progressbar)
+            lens, show = optics or Optics(), shows_progress(show_progressbar)
             lens = replace(lens, beam_energy=energy or lens.beam_energy)
             images = partial(frame_of, self), pixel, self._corner()
             count = wave_counts.count_film if self._is_film() else wave_counts.count_frames
@@ -418,7 +386,7 @@ class ColumnMap(SafeSaving, Signal2D):
         if beam is not None or detector is not None:
             return counts.beam_intensity(beam, detector)
         first = table[table["frame"] == table["frame"].min()]
-        positions = first[["x", "y"]].to_numpy() * angstrom(self) - self._corner()
+        positions = first[["x", "y"]].to_numpy() * angstrom_per_unit(self) - self._corner()
         counts.check_normalised(frame_of(self, table["frame"].min()), positions, self._pixel())
         return 1.0
 
@@ -522,7 +490,7 @@ class ColumnMap(SafeSaving, Signal2D):
         import pandas as pd
 
         self._check_frame(frame)
-        if _checks.real_number(false_alarms, "false_alarms", "peaks in one image") <= 0:
+        if real_number(false_alarms, "false_alarms", "peaks in one image") <= 0:
             raise ValueError(f"false_alarms must be above 0, such as 0.01; got {false_alarms!r}.")
         table = self._table(frame, with_empty=True)
         if not self._is_dark_field():
@@ -530,25 +498,12 @@ class ColumnMap(SafeSaving, Signal2D):
                 "interstitials() needs a dark-field image: in phase contrast a peak between "
                 "columns need not be an atom. If this is one, call detect_columns('HAADF')."
             )
-        unit, corner = angstrom(self), self._corner()
+        unit, corner = angstrom_per_unit(self), self._corner()
         positions = table[["x", "y"]].to_numpy() * unit - corner
         spacing = self.metadata.get_item(f"{TABLE}.lattice_spacing")
         image = frame_of(self, frame)
         peaks = find_interstitials(image, self._pixel(), spacing, positions, false_alarms)
-        if len(peaks.jumps):
-            heights = ", ".join(f"{y:.3g}" for y in (peaks.jumps + corner[1]) / unit)
-            report_doubt(
-                f"The rows of the scan jump sideways at y = {heights}, which distorts the columns "
-                "there; no interstitials are sought near these rows. Record the image again, or "
-                "sum a series of fast frames.",
-                ImageQualityWarning,
-            )
-        if peaks_share_a_row(peaks, spacing):
-            report_doubt(
-                "Most of these peaks lie in one row of the image, as they do where the rows of the "
-                "scan jump. Record the image again with the scan rotated: atoms stay in place.",
-                ImageQualityWarning,
-            )
+        warn_of_jumps(peaks, spacing, jumps_y=(peaks.jumps + corner[1]) / unit)
         listed = pd.DataFrame((peaks.positions + corner) / unit, columns=["x", "y"])
         return listed.assign(cross_section=peaks.cross_section, significance=peaks.significance)
 
@@ -596,7 +551,7 @@ class ColumnMap(SafeSaving, Signal2D):
             raise ValueError("these counts are from an older version: call count_atoms() again.")
         if not node.is_cubic:
             raise ValueError(f"shape() knows the shapes of cubic crystals; {node.crystal} is none.")
-        positions = table[["x", "y"]].to_numpy() * angstrom(self) - self._corner()
+        positions = table[["x", "y"]].to_numpy() * angstrom_per_unit(self) - self._corner()
         shapes.check_particle(positions, self._pixel() * np.array(self.data.shape[:-3:-1]))
         probability = self._probabilities(frame)
         numbers = np.arange(probability.shape[1])
@@ -624,7 +579,7 @@ class ColumnMap(SafeSaving, Signal2D):
         NaN at edges, where there are fewer than five neighbours.
         """
         table = self._table(frame)
-        places = table[["x", "y"]].to_numpy() * angstrom(self)
+        places = table[["x", "y"]].to_numpy() * angstrom_per_unit(self)
         lattice = find_lattice(places)
         if lattice is None:
             raise ValueError(
@@ -641,10 +596,10 @@ class ColumnMap(SafeSaving, Signal2D):
         One image does not reveal at which height a column stands: all of them are centred on one
         plane, z = 0, in steps of the crystal's planes.
         """
-        from hyperspy_stereo.signals.results.cloud import ParticleCloud
+        from hyperspy_stereo.particles.cloud import ParticleCloud
 
         table = self._counted_table(frame)
-        spacing = float(self.metadata.get_item(f"{TABLE}.spacing")) / angstrom(self)
+        spacing = float(self.metadata.get_item(f"{TABLE}.spacing")) / angstrom_per_unit(self)
         column, depth = counts.stack_atoms(table["atoms"].to_numpy(), spacing)
         x, y = self.axes_manager.signal_axes
         places = table[["x", "y"]].to_numpy()[column] - [x.offset, y.offset]
@@ -689,7 +644,7 @@ class ColumnMap(SafeSaving, Signal2D):
         numbers = next((table[n] for n in ("atoms", "thickness") if n in table), None)
         image = frame_of(self, frame).astype(float)
         if self.metadata.get_item(f"{TABLE}.mode") == "HRTEM":
-            image = ndi.gaussian_filter(image, 0.5 / angstrom(self) / x.scale)
+            image = ndi.gaussian_filter(image, 0.5 / angstrom_per_unit(self) / x.scale)
         sure = table["probability" if "probability" in table else "confidence"]
         return plot_columns(
             image,

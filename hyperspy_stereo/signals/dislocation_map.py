@@ -10,38 +10,34 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.files.pictures import read_grey_levels, without_channels
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.inputs.limits import check_size
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
-from hyperspy_stereo.lines.detection.given_masks import read_line_mask
-from hyperspy_stereo.lines.record.void_depths import widen_void_depths
-from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
-from hyperspy_stereo.runtime.doubts import watch_doubts
-from hyperspy_stereo.runtime.provenance import as_code, record_of, variable_name
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.renewal import ancestry
-from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
-from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
-from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
-from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
-from hyperspy_stereo.signals.steps.lines.calibration import (
-    check_dislocation_pixel,
-    choose_calibration,
-)
-from hyperspy_stereo.signals.steps.lines.decisions import (
+from hyperspy_stereo.lines.detection.given_masks import check_probabilities, read_line_mask
+from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
     read_decisions,
     stack_decisions,
     write_decisions,
 )
-from hyperspy_stereo.signals.steps.lines.view_lines import (
-    check_probabilities,
-    lines_of_view,
-    measure_foil_fraction,
-)
+from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel, check_line_limits
+from hyperspy_stereo.lines.record.flat_depths import warn_if_matched_flat
+from hyperspy_stereo.lines.record.void_depths import widen_void_depths
+from hyperspy_stereo.plotting.annotated.signal_cards import show_views
+from hyperspy_stereo.runtime.arguments import collect_options, real_number
+from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
+from hyperspy_stereo.runtime.doubts import watch_doubts
+from hyperspy_stereo.runtime.progress import announce, shows_progress
+from hyperspy_stereo.runtime.provenance import as_code, record_of, variable_name
+from hyperspy_stereo.runtime.view_entries import VOLUME, VOLUME_FRAME
+from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.results.network import DislocationNetwork
+from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
+from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
+from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
+from hyperspy_stereo.signals.steps.lines.calibration import choose_calibration
+from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view, measure_foil_fraction
 from hyperspy_stereo.signals.steps.overview import describe_scan
-from hyperspy_stereo.signals.steps.showing.cards import show_views
-from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -168,7 +164,7 @@ class DislocationMap(ViewStack):
         """
         if threshold is None:
             threshold = self.metadata.get_item("Stereo.Detection.threshold", default=STRICT)
-        level = _checks.real_number(threshold, "threshold", "probability")
+        level = real_number(threshold, "threshold", "probability")
         if not 0 <= level < 1:
             raise ValueError(f"threshold must lie between 0 and 1, got {level:g}.")
         self._check_images(1)
@@ -268,14 +264,14 @@ class DislocationMap(ViewStack):
         >>> bool(abs(np.median(maps.reconstruct().points[:, 2]) - 6 / 0.1) < 1)
         True
         """
-        from hyperspy_stereo.signals.steps.reconstructing import checked_settings
+        from hyperspy_stereo.lines.matching.limits import check_matching_settings
 
         check_size(self.data.shape, "reconstruct")
         self._check_images(2)
         limits = min_confidence, min_length, foil_thickness
-        confidence, min_length = _checks.line_limits(*limits, self._image_axes()[1])
-        disparity_range = checked_settings(disparity_range, refine, matcher)
-        clock = _checks.clock("Tracing the lines", show_progressbar)
+        confidence, min_length = check_line_limits(*limits, self._image_axes()[1])
+        disparity_range = check_matching_settings(disparity_range, refine, matcher)
+        clock = announce("Tracing the lines", show_progressbar)
         with watch_doubts(name_subject(self)) as doubts, clock:
             ancestry.warn_of_new_calibration(self)
             maps = compute_map(self, show_progressbar) if is_deferred(self) else self
@@ -311,11 +307,9 @@ class DislocationMap(ViewStack):
         """Return the lines, and the settings that decided about them."""
         from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
         from hyperspy_stereo.lines.matching.reconstruction import Tracer, reconstruct_lines
+        from hyperspy_stereo.lines.matching.registered_views import measure_face_distance
         from hyperspy_stereo.lines.matching.scm.lines import match_by_network
-        from hyperspy_stereo.signals.steps.reconstructing import (
-            detected_views,
-            measure_face_distance,
-        )
+        from hyperspy_stereo.signals.steps.reconstructing import detected_views
 
         maps = self
         if self._lazy:
@@ -327,7 +321,7 @@ class DislocationMap(ViewStack):
         if maps.metadata.get_item("Stereo.Detection.method") == "masks":
             probability = np.array([lines_of_view(maps, n).line for n in range(maps.n_views)])
         views = detected_views(maps, probability, maps.attached("images"))
-        show = _checks.wanted(show_progressbar)
+        show = shows_progress(show_progressbar)
         by_geometry = "tracer" if suits_tracing(views.seen) else "matcher"
         engine = by_geometry if matcher == "auto" else matcher
         tracers: dict[str, Tracer] = {"tracer": trace_pair, "scm": match_by_network}
@@ -336,7 +330,7 @@ class DislocationMap(ViewStack):
             views, disparity_range, min_confidence, min_length, refine, show, tracer
         )
         lines = DislocationNetwork._of(matched)
-        warn_if_matched_flat(maps, lines)
+        warn_if_matched_flat(lines, has_scan=maps.metadata.has_item("Stereo.Detector"))
         is_one_image = views.images is not None and (views.images == views.images[0]).all()
         lines.foil_fraction = measure_foil_fraction(maps)
         return lines, {
@@ -419,7 +413,22 @@ class DislocationMap(ViewStack):
         return add_doubts(maps, "detect_dislocations", doubts)
 
     def edit(
-        self, path: str | Path | None = None, **settings: Any
+        self,
+        path: str | Path | None = None,
+        *,
+        thickness: Length | None = None,
+        thickness_error: Length = 0.0,
+        view: int = 0,
+        roi: Any = None,
+        pixel_size: Length | None = None,
+        units: str | None = None,
+        disparity_range: tuple[float, float] | None = None,
+        min_confidence: float = 0.5,
+        min_length: Length | None = None,
+        foil_thickness: Length | None = None,
+        refine: str | None = "auto",
+        matcher: str = "auto",
+        show_progressbar: bool | None = None,
     ) -> LineEditor | MicrographEditor:
         """Correct the lines by hand with the mouse: those of one image, or of a pair in 3D.
 
@@ -432,8 +441,12 @@ class DislocationMap(ViewStack):
         path : str or Path, optional
             A ``.json`` file to which each correction is written as it is made. Those that it
             contains already are repeated first.
-        **settings
-            Of :meth:`measure` for one image, and else of :meth:`reconstruct`.
+        thickness, thickness_error, view, roi, pixel_size, units
+            For one image: the foil, the part and the scale, as in :meth:`measure`.
+        disparity_range, min_confidence, min_length, foil_thickness, refine, matcher
+            For a pair: how its lines are matched, as in :meth:`reconstruct`.
+        show_progressbar : bool, optional
+            Whether to show a bar after two seconds. By default HyperSpy's preference.
 
         Returns
         -------
@@ -455,6 +468,7 @@ class DislocationMap(ViewStack):
         """
         from hyperspy_stereo.widgets.inspector.opening import open_map_editor
 
+        settings = collect_options(DislocationMap.edit, locals())
         given = ", ".join(f"{name}={as_code(value, name)}" for name, value in settings.items())
         maker = f"{variable_name(self, 'maps')}.edit({given})"
         return open_map_editor(self._computed(), settings, maker, path)

@@ -8,10 +8,10 @@ import numpy as np
 from hyperspy.signals import LazySignal2D
 
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.files.axes import grid_of
 from hyperspy_stereo.signals.dislocation_map import DislocationMap
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.light_field import CORES
-from hyperspy_stereo.signals.view_stack import grid_of
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

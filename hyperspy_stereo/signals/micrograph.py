@@ -3,25 +3,22 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 
 from hyperspy_stereo.files.axes import refuse_oblong_pixels, restore_pixel_sizes
-from hyperspy_stereo.files.pictures import (
-    has_channels,
-    read_grey_levels,
-    without_channels,
-)
-from hyperspy_stereo.geometry.lengths import Length
+from hyperspy_stereo.files.pictures import has_channels, read_grey_levels, without_channels
+from hyperspy_stereo.geometry.lengths import Length, check_pixel_size
+from hyperspy_stereo.image.inputs.squaring import with_square_pixels
+from hyperspy_stereo.runtime.arguments import collect_options
+from hyperspy_stereo.runtime.view_entries import RECORDED
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
-from hyperspy_stereo.signals.steps.lines.calibration import check_pixel_size
 from hyperspy_stereo.signals.steps.regions import texture_regions
-from hyperspy_stereo.signals.steps.squaring import with_square_pixels
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.signals.view_stack import RECORDED
 
 if TYPE_CHECKING:
     from hyperspy_stereo.scan.regions import Regions
@@ -72,7 +69,15 @@ class Micrograph(SafeSaving, Signal2D):
         diameter: Length | None = None,
         method: str = "outlines",
         show_progressbar: bool | None = None,
-        **settings: object,
+        *,
+        polarity: str | None = None,
+        false_alarms: float | None = None,
+        weights: str | os.PathLike | None = None,
+        blur: float | None = None,
+        threshold: float | None = None,
+        model: str | os.PathLike | None = None,
+        max_overlap: float | None = None,
+        keep_edge: bool | None = None,
     ) -> ParticleMap | MapSeries:
         """Find the particles of the image, or of each frame.
 
@@ -83,8 +88,26 @@ class Micrograph(SafeSaving, Signal2D):
         method : {"outlines", "matched", "sam", "hough", "contours"}
             "outlines" takes any shape and size. "matched" is for round particles of one size that
             are faint or overlap.
-        show_progressbar, **settings
-            As in :meth:`StereoPair.detect_particles <hyperspy_stereo.StereoPair.detect_particles>`.
+        show_progressbar : bool, optional
+            Whether to show a bar after two seconds. By default HyperSpy's preference.
+        polarity : {"auto", "bright", "dark"}, optional
+            Contrast of the particles. By default it is measured.
+        false_alarms : float, optional
+            Fraction of the round particles that may be noise; 0.01 by default. On a textured
+            support, "matched" can drop particles below 45 % of the typical height.
+        weights : str or path, optional
+            Weights of the U-Net of "outlines".
+        blur : float, optional
+            Sigma in px of the smoothing before "outlines", "hough" or "contours".
+        threshold : float, optional
+            For "hough", the fraction of a circle's rim that must be an edge; 0.4 by default. For
+            "contours", the height above the background; Otsu's by default.
+        model : str or path, optional
+            Name or folder of the SAM 2 model of "sam".
+        max_overlap : float, optional
+            Fraction of the smaller of two masks of "sam" that both may cover; 0.6 by default.
+        keep_edge : bool, optional
+            False drops the masks of "sam" that the edge of the image cuts.
 
         Returns
         -------
@@ -92,6 +115,7 @@ class Micrograph(SafeSaving, Signal2D):
             ``.measure()`` gives sizes, classes and spectra, and ``.link()`` the tracks of a time
             series.
         """
+        settings = collect_options(Micrograph.detect_particles, locals())
         views = with_square_pixels(self)._as_views()
         return views.detect_particles(diameter, method, show_progressbar, **settings)
 
@@ -100,22 +124,72 @@ class Micrograph(SafeSaving, Signal2D):
         method: str = DEFAULT_METHOD,
         weights: str | os.PathLike | None = None,
         show_progressbar: bool | None = None,
-        **settings: object,
+        *,
+        pixel_size: Length | None = None,
+        units: str | None = None,
+        roi: Any = None,
+        polarity: str | None = None,
+        mode: str | None = None,
+        holes: bool | None = None,
+        scales: str | float | Sequence[float] | None = None,
+        augment: bool | None = None,
+        second_look: bool | None = None,
+        straight_boundaries: bool | None = None,
+        bundles: bool | None = None,
+        artefacts: str | os.PathLike | None = None,
+        device: str | None = None,
+        sensitivity: float | None = None,
+        sigmas: Sequence[float] | None = None,
     ) -> DislocationMap | MapSeries:
         """Find the dislocation lines of the image, or of each frame.
 
         Parameters
         ----------
-        method, weights, show_progressbar, **settings
-            As in :meth:`StereoPair.detect_dislocations
-            <hyperspy_stereo.StereoPair.detect_dislocations>`.
+        method : {"unet", "ridge"}
+            "unet" is a trained network, which also tells boundaries and fringes from lines. "ridge"
+            is a line filter that needs no weights.
+        weights : str or path, optional
+            Name of shipped weights, or a ``.safetensors`` file of your own.
+        show_progressbar : bool, optional
+            Whether to show a bar after two seconds. By default HyperSpy's preference.
+        pixel_size : length, optional
+            Size of a pixel, such as "2.5 nm", in place of that of the axes.
+        units : str, optional
+            Unit of the map, and of a `pixel_size` that is a bare number; nm by default.
+        roi : RectangularROI, CircleROI, PolygonROI or mask, optional
+            Part of the image whose lines are wanted, in the unit of the axes.
+        polarity : {"auto", "dark", "bright"}, optional
+            Contrast of the lines. By default "unet" measures it, and "ridge" takes them to be dark.
+        mode : str, optional
+            Imaging mode, such as "BF-TEM", which tells a U-Net without DINOv2 the polarity.
+        holes : bool, optional
+            False keeps the even areas that are otherwise excluded as vacuum or as opaque.
+        scales : float or sequence of float, optional
+            Factors by which "unet" enlarges the image. By default the width of the lines decides.
+        augment : bool, optional
+            True makes more passes of "unet", which is slower and a little better.
+        second_look : bool, optional
+            False saves the pass of "unet" over a reduced copy of the image.
+        straight_boundaries : bool, optional
+            False counts lines that run straight from edge to edge, as misfit dislocations do.
+        bundles : bool, optional
+            False saves the enlarged look at fringes that may be a bundle of lines.
+        artefacts : str or path, optional
+            Folder with the model ``facebook/dinov2-small``, which is otherwise downloaded once.
+        device : str, optional
+            Where PyTorch computes, such as "cuda". By default the processor.
+        sensitivity : float, optional
+            Divides the thresholds of "ridge": 2 finds fainter lines, and more noise.
+        sigmas : sequence of float, optional
+            Gaussian sigmas in px of the profiles that "ridge" looks for.
 
         Returns
         -------
         DislocationMap, or MapSeries for several frames
             ``.measure(thickness=...)`` gives the projected length and the density.
         """
-        if settings.get("pixel_size") is not None:
+        settings = collect_options(Micrograph.detect_dislocations, locals())
+        if pixel_size is not None:
             refuse_oblong_pixels(self)
         views = with_square_pixels(self)._as_views()
         return views.detect_dislocations(method, weights, show_progressbar, **settings)

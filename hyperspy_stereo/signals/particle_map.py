@@ -8,12 +8,12 @@ import numpy as np
 from hyperspy.signals import LazySignal2D
 
 from hyperspy_stereo.lines.record.void_depths import SIGMA_PER_THICKNESS, has_void_depths
+from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.runtime.doubt_records import name_subject, records_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.runtime.provenance import record_of
-from hyperspy_stereo.signals.results.cloud import ParticleCloud
 from hyperspy_stereo.signals.steps.particles.clouds import particle_cloud, planar_cloud
 from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 from hyperspy_stereo.signals.steps.particles.tables import COLUMNS, as_table, read_detections

@@ -15,9 +15,9 @@ SUFFIXES = (".csv", ".vtp", ".npz", ".xyz", ".ca", ".data", ".json", ".safetenso
 def load_result_file(path: Path) -> Any:
     """Return the network, cloud, g(r) or weights in a file with one of `SUFFIXES`."""
     from hyperspy_stereo.particles import cloud_files
+    from hyperspy_stereo.particles.cloud import ParticleCloud
     from hyperspy_stereo.particles.distribution import distribution_file
     from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
     from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 

@@ -11,12 +11,11 @@ from rsciio.utils.path import overwrite as asks_to_overwrite
 
 from hyperspy_stereo.files import hdf5, hdf5_scan, kinds, nexus
 from hyperspy_stereo.files.companions import data_files
+from hyperspy_stereo.files.lazy_sources import files_read_by_name, is_as_stored
+from hyperspy_stereo.files.own_file import OwnFile
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.runtime.provenance import sources_of
-from hyperspy_stereo.signals.renewal.own_file import OwnFile
 
-# The layers of a dask graph that hand out a stored array with its values unchanged.
-UNCHANGING_LAYERS = ("original-array-", "array-", "rechunk-")
 SCAN_FILE = kinds.FileKind("a scan", kinds.contains_scan)
 
 
@@ -63,7 +62,7 @@ class SafeSaving:
             return
         path.parent.mkdir(parents=True, exist_ok=True)
         before = self.tmp_parameters.as_dictionary()
-        is_own_store = path.resolve() in _files_read_by_name(self.data)
+        is_own_store = path.resolve() in files_read_by_name(self.data)
         own_file = OwnFile(self, path)
         try:
             with replacing(path, release=own_file.close) as temporary:
@@ -137,29 +136,9 @@ class SafeSaving:
                 "another name, or delete that file."
             )
         written = {file.resolve() for file in (path, *companions)}
-        if written & _files_read_by_name(self.data) and not _is_as_stored(self.data):
+        if written & files_read_by_name(self.data) and not is_as_stored(self.data):
             raise ValueError(
                 f"This lazy signal reads from {path}, and so does any other that was made from "
                 "that file: they would take the saved data for their source. Save it under "
                 "another name, or call compute() first."
             )
-
-
-def _files_read_by_name(data: Any) -> set[Path]:
-    """Return the stores and mapped files that lazy data open anew for each chunk.
-
-    An HDF5 file is not among them: it stays open, and so keeps its content when it is replaced.
-    Windows has it closed instead; see `OwnFile`.
-    """
-    names = []
-    for name, layer in data.dask.layers.items() if hasattr(data, "dask") else ():
-        if name.startswith("original-"):
-            stores = (getattr(array, "store", None) for array in layer.values())
-            names += [getattr(store, "path", None) for store in stores]
-        names.append(getattr(getattr(layer, "task", None), "kwargs", {}).get("file"))
-    return {Path(name).resolve() for name in names if isinstance(name, str | os.PathLike)}
-
-
-def _is_as_stored(data: Any) -> bool:
-    """Return whether lazy data are one whole array of a store."""
-    return all(name.startswith(UNCHANGING_LAYERS) for name in data.dask.layers)

@@ -14,7 +14,11 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length
+from hyperspy_stereo.lines.matching.limits import check_line_limits
+from hyperspy_stereo.lines.record.scan_summary import scan_overview
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
+from hyperspy_stereo.plotting.annotated import signal_cards
+from hyperspy_stereo.runtime.arguments import number_array, real_number
 from hyperspy_stereo.runtime.doubt_records import (
     add_doubts,
     doubts_of,
@@ -23,31 +27,30 @@ from hyperspy_stereo.runtime.doubt_records import (
     withdraw_doubts,
 )
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, watch_doubts
-from hyperspy_stereo.runtime.kernel_cache import fill_in_background, guard_libraries
-from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.kernel_cache import fill_in_background
+from hyperspy_stereo.runtime.progress import announce, follow_dask, shows_progress, stages
 from hyperspy_stereo.runtime.provenance import record_of, sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration import microscope, scan_basis, scan_slices, scan_state
+from hyperspy_stereo.scan.calibration.scan_basis import Basis
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
+from hyperspy_stereo.scan.indexing.hints import checked_hints
 from hyperspy_stereo.scan.kernels import sum_under
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import ancestry, renewing, scan_basis, scan_slices
-from hyperspy_stereo.signals.renewal.scan_basis import Basis
+from hyperspy_stereo.signals.renewal import ancestry, renewing
 from hyperspy_stereo.signals.renewal.stack_elements import restore_own_settings
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting, reusing
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.few_views.apertures import write_virtual_apertures
 from hyperspy_stereo.signals.steps.few_views.whole_scan import link_to_scan
-from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
+from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.steps.refocusing import refocused
-from hyperspy_stereo.signals.steps.settings import microscope, reusing
-from hyperspy_stereo.signals.steps.showing import cards
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
@@ -64,7 +67,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
-with warnings.catch_warnings(), checks.clock("Importing pyxem"), guard_libraries():
+with warnings.catch_warnings(), announce("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
@@ -112,7 +115,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         _start_compiling()
 
     def _repr_html_(self) -> str:
-        return cards.show_scan(self)
+        return signal_cards.show_scan(self)
 
     def set_microscope_parameters(
         self,
@@ -190,7 +193,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> lines = second.calibrate_like(first).reconstruct()  # doctest: +SKIP
         """
         scan_state.check_scan(self)
-        with checks.clock("Reading the scan", show_progressbar), checks.progress(show_progressbar):
+        with announce("Reading the scan", show_progressbar), follow_dask(show_progressbar):
             reusing.reuse_calibration(self, earlier)
         return self
 
@@ -271,10 +274,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         step_nm = scan_state.stated_step_nm(self)
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
-        clock = checks.clock("Finding the disc", show_progressbar)
+        clock = announce("Finding the disc", show_progressbar)
         with watch_doubts(name_subject(self)) as doubts:
             doubts += doubts_of(vacuum)
-            with clock, checks.progress(show_progressbar):
+            with clock, follow_dask(show_progressbar):
                 scan = clean_scan(self.data, frames, dead, descan, clean, step_nm)
             angle = angle or microscope.read_angle_from_axes(self, scan.disc.radius)
             renewing.adopt_disc(self, scan, angle, fitted_to, doubts, show_progressbar)
@@ -322,17 +325,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         if azimuth is not None and g is not None:
             raise ValueError("give the azimuth of the Kikuchi line or g, not both.")
         if g is not None:
-            vector = checks.number_array(g, "g")
+            vector = number_array(g, "g")
             if vector.shape != (2,) or not np.isfinite(vector).all() or not vector.any():
                 raise ValueError(f"g must be two numbers (gx, gy) in detector axes, got {g!r}.")
             azimuth = float(np.rad2deg(np.arctan2(vector[1], vector[0]))) + 90
         old_azimuth = self.metadata.get_item("Stereo.kikuchi_azimuth")
         with watch_doubts(name_subject(self)) as doubts:
             if azimuth is None:
-                with checks.clock("Finding the Kikuchi line", show_progressbar):
+                with announce("Finding the Kikuchi line", show_progressbar):
                     azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
             else:
-                azimuth = checks.real_number(azimuth, "azimuth", "degrees")
+                azimuth = real_number(azimuth, "azimuth", "degrees")
                 azimuth, band = calibrating.in_round_disc(self, azimuth), {"w0": 0.0}
             calibrating.write_kikuchi(self, azimuth, band)
             self._calibrate_along_band(show_progressbar)
@@ -419,10 +422,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         flip = bool(self.metadata.get_item("Stereo.scan_flip") if scan_flip is None else scan_flip)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         if rotation is not None:
-            angle, sigma, method = checks.real_number(rotation, "rotation", "degrees"), None, None
+            angle, sigma, method = real_number(rotation, "rotation", "degrees"), None, None
             defocus, shown_flip = calibrating.check_rotation(self, angle, flip, show_progressbar)
         else:
-            with checks.clock("Finding the rotation", show_progressbar):
+            with announce("Finding the rotation", show_progressbar):
                 measured = calibrating.measure_rotation(self, flip, defocus_sign, show_progressbar)
             angle, sigma, defocus, shown_flip, method = measured
             if shown_flip is not None and shown_flip != flip:
@@ -495,7 +498,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         scan_state.check_scan(self, dimensions=(0, 1, 2))
         material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
-        hints = indexing.checked_hints(material, g, zone_axis)
+        hints = checked_hints(material, g, zone_axis)
         scan_state.beam_energy(self)  # fails before the scan is read
         if not self.metadata.has_item(scan_state.DISC):
             self.calibrate_disc()
@@ -704,14 +707,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         units = self.axes_manager.navigation_axes[0].units
         limits = min_confidence, min_length, foil_thickness
-        confidence, min_length = checks.line_limits(*limits, units)
+        confidence, min_length = check_line_limits(*limits, units)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         known = self.metadata.get_item
         is_new = not self.metadata.has_item(scan_state.DISC)
         if convergence_angle is None:
             microscope.refuse_unknown_angle(self, defocus_sign)
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
-        show = checks.wanted(show_progressbar)
+        show = shows_progress(show_progressbar)
         with (
             watch_doubts(name_subject(self)) as doubts,
             one_blas_thread(),
@@ -841,7 +844,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         )
 
         scan_state.check_scan(self)
-        show = checks.wanted(show_progressbar)
+        show = shows_progress(show_progressbar)
         with watch_doubts(name_subject(self)) as doubts, stages(STAGES, "Refined", show) as job:
             check_inputs(self, lines)
             is_angle_recorded = lines.metadata.has_item(scan_state.DISC)
@@ -905,9 +908,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_crystal("Ni").next_reflections(defocus_sign=1)  # doctest: +SKIP
         """
         from hyperspy_stereo.engines.multiview.notes.holder import Holder
-        from hyperspy_stereo.signals.steps.tilting.planning import next_reflections
+        from hyperspy_stereo.signals.steps.tilt_planning import next_reflections
 
-        limit = checks.real_number(max_tilt, "max_tilt", "degrees")
+        limit = real_number(max_tilt, "max_tilt", "degrees")
         holder = Holder.checked(holder_axis, holder_angles)
         return next_reflections(self, lines, limit, defocus_sign, holder)
 
@@ -1119,7 +1122,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             microscope.warn_of_unknown_step(self, None)
         if has_own_rotation or self.metadata.has_item("Stereo.scan_rotation"):
             return
-        with one_blas_thread(), checks.clock("Finding band and rotation", show_progressbar):
+        with one_blas_thread(), announce("Finding band and rotation", show_progressbar):
             refusal = self._calibrate_missing_angles(
                 self.metadata.get_item(scan_state.DEFOCUS_SIGN)
             )
@@ -1231,7 +1234,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         [72, 72]
         """
         scan_state.check_scan(self)
-        with checks.progress(show_progressbar, minimum=2.0):
+        with follow_dask(show_progressbar, delay=2.0):
             return find_regions(self.data, number)
 
     def best_detector(
@@ -1267,7 +1270,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 f"positions in each; got {[(w.shape, int(w.sum())) for w in areas]}."
             )
         camera = Camera.of(self.data)
-        with checks.progress(show_progressbar, minimum=2.0):
+        with follow_dask(show_progressbar, delay=2.0):
             one, two = (camera.mean_electrons(self.data, where) for where in areas)
         disc = scan_state.read(self).disc if self.metadata.has_item("Stereo.Disc") else None
         height, width = one.shape
@@ -1282,7 +1285,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> float(Diffraction4DStereo(np.full((3, 4, 16, 16), 7)).mean_pattern()[0, 0])
         7.0
         """
-        with checks.progress(show_progressbar):
+        with follow_dask(show_progressbar):
             return mean_pattern(self.data)
 
     def _slicer(self, slices, isNavigation=None, out=None):

@@ -12,28 +12,37 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
+from hyperspy_stereo.files.stated.segment_titles import find_quadrants, read_titles
+from hyperspy_stereo.files.stated.stage_tilts import warn_of_other_tilt
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
-from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.geometry.views import check_geometry, check_stereo_angles, incidence_pair
+from hyperspy_stereo.image.inputs.limits import check_size
+from hyperspy_stereo.image.inputs.stacking import as_list, stacked
+from hyperspy_stereo.plotting.annotated.signal_cards import show_views
+from hyperspy_stereo.runtime.arguments import collect_options, real_number
 from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_of, records_doubts
-from hyperspy_stereo.scan.segments.titles import find_quadrants
-from hyperspy_stereo.signals import checks
+from hyperspy_stereo.runtime.progress import announce
+from hyperspy_stereo.runtime.view_entries import AXIS_COLUMN, RECORDED
+from hyperspy_stereo.scan.calibration.microscope import check_defocus_sign
+from hyperspy_stereo.scan.segments.correction import Source
+from hyperspy_stereo.scan.segments.layout import (
+    Detector,
+    lay_out,
+    locate_segments,
+    sort_images,
+    warn_of_unsorted_quadrants,
+)
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
-from hyperspy_stereo.signals.steps.few_views import segment_geometry, segment_layout
+from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
-from hyperspy_stereo.signals.steps.few_views.segment_geometry import Source
 from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, choose_calibration
 from hyperspy_stereo.signals.steps.segments import with_same_contrast
-from hyperspy_stereo.signals.steps.settings.microscope import check_defocus_sign
-from hyperspy_stereo.signals.steps.showing.cards import show_views
-from hyperspy_stereo.signals.steps.stacking import as_list, stacked
-from hyperspy_stereo.signals.steps.tilting.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
-from hyperspy_stereo.signals.view_stack import AXIS_COLUMN, RECORDED, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -112,7 +121,7 @@ class StereoPair(ViewStack):
         if is_series((left, right)):
             settings = stereo_angle, geometry, pixel_size, units
             return over_time(lambda a, b: cls.from_images(a, b, *settings), (left, right))
-        incidence = incidence_pair(*checks.stereo_angles([stereo_angle]))
+        incidence = incidence_pair(*check_stereo_angles([stereo_angle]))
         if check_geometry(geometry) == "tilt":
             warn_of_other_tilt(left, right, float(stereo_angle))
         pair = StereoPair(**stacked({"left": left, "right": right}, pixel_size, units))
@@ -205,15 +214,15 @@ class StereoPair(ViewStack):
         if len(items) < 2:
             raise ValueError(f"at least two images are needed, got {len(items)}.")
         check_defocus_sign(defocus_sign)
-        titles = segment_layout.read_titles(images, items)
+        titles = read_titles(images, items)
         is_rotation_open = np.size(azimuths) == 0
         if rings is None and sectors is None and is_rotation_open and find_quadrants(titles):
             sectors = 4
         has_layout = rings is not None or sectors is not None
         if has_layout:
-            items, azimuths = segment_layout.sort_images(items, titles, azimuths, rings, sectors)
+            items, azimuths = sort_images(items, titles, azimuths, rings, sectors)
         else:
-            segment_layout.warn_of_unsorted_quadrants(titles, azimuths)
+            warn_of_unsorted_quadrants(titles, azimuths)
         if is_series(items):
             settings = stereo_angle, azimuths, pixel_size, units
             each = partial(
@@ -230,10 +239,10 @@ class StereoPair(ViewStack):
             )
             return over_time(lambda *frames: each(frames, *settings), items)
         radii = convergence_angle, inner, outer, width
-        detector = segment_layout.Detector(stereo_angle, azimuths, *radii)
+        detector = Detector(stereo_angle, azimuths, *radii)
         if has_layout:
-            detector = segment_layout.lay_out(detector, len(items), rings, sectors)
-        items, incidence, outlines = segment_layout.locate_segments(detector, items)
+            detector = lay_out(detector, len(items), rings, sectors)
+        items, incidence, outlines = locate_segments(detector, items)
         named = {f"images[{i}]": item for i, item in enumerate(items)}
         views = StereoPair(**stacked(named, pixel_size, units)).set_incidence(incidence, "tiltless")
         if outlines is not None:
@@ -242,7 +251,7 @@ class StereoPair(ViewStack):
             source = Source.OPEN if is_rotation_open else Source.GIVEN
             segment_geometry.write_source(views, source, defocus_sign)
         if kikuchi is not None:
-            views._write_kikuchi(checks.real_number(kikuchi, "kikuchi", "degrees"))
+            views._write_kikuchi(real_number(kikuchi, "kikuchi", "degrees"))
         return add_doubts(views, "from_segments", inherited)
 
     def as_lazy(self, *args: Any, **kwargs: Any) -> LazyStereoPair:
@@ -324,7 +333,7 @@ class StereoPair(ViewStack):
                 "features fit any similarity."
             )
         if tilt_axis is not None:
-            tilt_axis = checks.real_number(tilt_axis, "tilt_axis", "degrees")
+            tilt_axis = real_number(tilt_axis, "tilt_axis", "degrees")
         incidence, images = self.incidence, np.asarray(self._views_array())
         registered = register_views(images, incidence, tilt_axis, min_inliers, pose_by_lines)
         result = self._with_images(registered.images, registered.to_input)
@@ -399,7 +408,22 @@ class StereoPair(ViewStack):
         method: str = AUTOMATIC,
         weights: str | os.PathLike | None = None,
         show_progressbar: bool | None = None,
-        **settings: object,
+        *,
+        pixel_size: Length | None = None,
+        units: str | None = None,
+        roi: Any = None,
+        polarity: str | None = None,
+        mode: str | None = None,
+        holes: bool | None = None,
+        scales: str | float | Sequence[float] | None = None,
+        augment: bool | None = None,
+        second_look: bool | None = None,
+        straight_boundaries: bool | None = None,
+        bundles: bool | None = None,
+        artefacts: str | os.PathLike | None = None,
+        device: str | None = None,
+        sensitivity: float | None = None,
+        sigmas: Sequence[float] | None = None,
     ) -> DislocationMap:
         """Find the dislocation lines in every view.
 
@@ -416,20 +440,36 @@ class StereoPair(ViewStack):
             exposure by "detector-lines-2", which needs no download.
         show_progressbar : bool, optional
             Whether to show a bar after two seconds. By default HyperSpy's preference.
-        **settings
-            "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
-            ``augment=True`` makes more passes, slower and a little better; ``second_look=False``
-            makes one only; ``straight_boundaries=False`` counts lines that run straight through
-            the image; ``polarity="dark"`` or ``"bright"`` states the contrast of the lines, which
-            otherwise follows from each image, and for a U-Net alone also from ``mode``, such as
-            "BF-TEM"; ``scales``, ``device``; ``artefacts``, a folder with the model
-            ``facebook/dinov2-small``, which is otherwise downloaded once.
-            "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
-            ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
-            Both: ``roi``, a RectangularROI, CircleROI or PolygonROI in the unit of the images, or a
-            mask, chooses the part of each view whose lines are wanted; ``holes=False`` keeps even
-            areas that would be excluded as vacuum or as opaque; ``pixel_size`` in nm, or in
-            ``units``, calibrates the map.
+        pixel_size : length, optional
+            Size of a pixel, such as "2.5 nm", in place of that of the axes.
+        units : str, optional
+            Unit of the map, and of a `pixel_size` that is a bare number; nm by default.
+        roi : RectangularROI, CircleROI, PolygonROI or mask, optional
+            Part of the image whose lines are wanted, in the unit of the axes.
+        polarity : {"auto", "dark", "bright"}, optional
+            Contrast of the lines. By default "unet" measures it, and "ridge" takes them to be dark.
+        mode : str, optional
+            Imaging mode, such as "BF-TEM", which tells a U-Net without DINOv2 the polarity.
+        holes : bool, optional
+            False keeps the even areas that are otherwise excluded as vacuum or as opaque.
+        scales : float or sequence of float, optional
+            Factors by which "unet" enlarges the image. By default the width of the lines decides.
+        augment : bool, optional
+            True makes more passes of "unet", which is slower and a little better.
+        second_look : bool, optional
+            False saves the pass of "unet" over a reduced copy of the image.
+        straight_boundaries : bool, optional
+            False counts lines that run straight from edge to edge, as misfit dislocations do.
+        bundles : bool, optional
+            False saves the enlarged look at fringes that may be a bundle of lines.
+        artefacts : str or path, optional
+            Folder with the model ``facebook/dinov2-small``, which is otherwise downloaded once.
+        device : str, optional
+            Where PyTorch computes, such as "cuda". By default the processor.
+        sensitivity : float, optional
+            Divides the thresholds of "ridge": 2 finds fainter lines, and more noise.
+        sigmas : sequence of float, optional
+            Gaussian sigmas in px of the profiles that "ridge" looks for.
 
         Returns
         -------
@@ -475,6 +515,7 @@ class StereoPair(ViewStack):
         >>> pair.detect_dislocations(show_progressbar=False).mask().shape
         (2, 64, 64)
         """
+        settings = collect_options(StereoPair.detect_dislocations, locals())
         check_size(self.data.shape, "detect_dislocations")
         if weights is not None:
             settings["weights"] = weights
@@ -489,7 +530,7 @@ class StereoPair(ViewStack):
         calibration = choose_calibration(self, pixel_size, units) if is_calibrated_anew else None
         ancestry.check_files(self)
         ancestry.warn_of_new_calibration(self)
-        with checks.clock("Detecting the lines", show_progressbar):
+        with announce("Detecting the lines", show_progressbar):
             views = segment_geometry.check_for_lines(self)
             maps: Any = views._specialised()._detect_lines(method, settings, show_progressbar)
         if calibration is not None:
@@ -550,7 +591,15 @@ class StereoPair(ViewStack):
         diameter: Length | None = None,
         method: str = "matched",
         show_progressbar: bool | None = None,
-        **settings: object,
+        *,
+        polarity: str | None = None,
+        false_alarms: float | None = None,
+        weights: str | os.PathLike | None = None,
+        blur: float | None = None,
+        threshold: float | None = None,
+        model: str | os.PathLike | None = None,
+        max_overlap: float | None = None,
+        keep_edge: bool | None = None,
     ) -> ParticleMap:
         """Find the particles in every view.
 
@@ -566,14 +615,25 @@ class StereoPair(ViewStack):
             size, by a U-Net. "sam": the same by Segment Anything, an optional extra. "hough" and
             "contours": circles or regions by thresholds.
         show_progressbar : bool, optional
-            As in :meth:`detect_dislocations`.
-        **settings
-            ``polarity="auto"`` ("bright", "dark"). "matched", "refocused": ``false_alarms=0.01``,
-            the share of the particles found that may be noise. "outlines": ``weights``. "sam":
-            ``model``, ``max_overlap``, ``keep_edge``; see
-            :func:`~hyperspy_stereo.particles.detection.sam.sam_particles`. "hough", "contours":
-            ``threshold``, ``blur`` (px); see :mod:`hyperspy_stereo.particles.detection.classical`.
-            On a textured support, "matched" can drop particles below 45 % of the typical height.
+            Whether to show a bar after two seconds. By default HyperSpy's preference.
+        polarity : {"auto", "bright", "dark"}, optional
+            Contrast of the particles. By default it is measured.
+        false_alarms : float, optional
+            Fraction of the round particles that may be noise; 0.01 by default. On a textured
+            support, "matched" can drop particles below 45 % of the typical height.
+        weights : str or path, optional
+            Weights of the U-Net of "outlines".
+        blur : float, optional
+            Sigma in px of the smoothing before "outlines", "hough" or "contours".
+        threshold : float, optional
+            For "hough", the fraction of a circle's rim that must be an edge; 0.4 by default. For
+            "contours", the height above the background; Otsu's by default.
+        model : str or path, optional
+            Name or folder of the SAM 2 model of "sam".
+        max_overlap : float, optional
+            Fraction of the smaller of two masks of "sam" that both may cover; 0.6 by default.
+        keep_edge : bool, optional
+            False drops the masks of "sam" that the edge of the image cuts.
 
         Returns
         -------
@@ -597,6 +657,7 @@ class StereoPair(ViewStack):
         """
         from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 
+        settings = collect_options(StereoPair.detect_particles, locals())
         if self.axes_manager.navigation_dimension == 2:
             quiet: dict[str, Any] = {"show_progressbar": False, **settings}
             series: Any = MapSeries(

@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
 from hyperspy.signals import BaseSignal
 from tqdm import tqdm
 
 from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.image.noise.film_frames import survey_frames
+from hyperspy_stereo.image.noise.film_frames import warn_of_film
 from hyperspy_stereo.runtime.cluster import active_client, as_finished
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning, RecordedWarning
-from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.runtime.progress import shows_progress
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.tracking.time_series import TimeSeries
 
@@ -76,7 +75,7 @@ def for_each_frame(
     results = {}
     finished = as_finished(step, frames, client)
     for number, result in tqdm(
-        finished, "frames", time.size, disable=not _checks.wanted(show_progressbar)
+        finished, "frames", time.size, disable=not shows_progress(show_progressbar)
     ):
         if isinstance(result, Exception):
             result.add_note(f"This happened in frame {number} of the time series.")
@@ -163,21 +162,7 @@ class MapSeries:
         """Name broken and repeated frames of a film in memory; a lazy one is read only once."""
         if self._views._lazy:
             return
-        of_views = np.moveaxis(self._views.data, 1, 0)
-        surveys = [survey_frames(frames, is_bright_field=False) for frames in of_views]
-        if len(broken := np.flatnonzero(~np.all([each.is_whole for each in surveys], axis=0))):
-            report_doubt(
-                f"These frames are blank, dark or unfinished: frame {', '.join(map(str, broken))}. "
-                "What they lack is missing from their results; link() steps over `gap` frames.",
-                ImageQualityWarning,
-            )
-        if (redundancy := min(each.redundancy for each in surveys)) > 1:
-            report_doubt(
-                f"The frames are not independent: {redundancy:.1f} of them share the noise of one, "
-                "as repeated or averaged frames do. Speeds between neighbouring frames are then "
-                f"wrong: take the recorded frames, as by inav[:, ::{surveys[0].lag}].",
-                ImageQualityWarning,
-            )
+        warn_of_film(self._views.data)
 
     def _for_each_frame(
         self, step: Callable[[Any], Any], show_progressbar: bool | None

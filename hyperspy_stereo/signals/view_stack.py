@@ -11,55 +11,37 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
-from hyperspy_stereo.files.axes import calibrate, restore_pixel_sizes
+from hyperspy_stereo.files.axes import calibrate, grid_of, pixel_map, restore_pixel_sizes
 from hyperspy_stereo.geometry.affine import affine_scale, compose_affine
-from hyperspy_stereo.geometry.views import ViewGeometry, check_geometry, stereo_angle
+from hyperspy_stereo.geometry.views import (
+    ViewGeometry,
+    check_geometry,
+    incidence_of_tilts,
+    stereo_angle,
+)
+from hyperspy_stereo.runtime.arguments import number_array
 from hyperspy_stereo.runtime.doubt_records import records_doubts
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.view_entries import (
+    APERTURES,
+    AXIS_COLUMN,
+    BAND_CENTRE,
+    INCIDENCE,
+    KIKUCHI,
+    OUTLINES,
+    RECORDED,
+    SEEN_FROM,
+    SEGMENT_GEOMETRY,
+)
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
-from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal.stack_elements import restore_own_settings
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.few_views.origins import Origin, release_source
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.renewal.ancestry import Ancestry
-
-
-def grid_of(signal) -> dict:
-    """Name, size, scale and offset of the image axes (x, y), to compare with later ones."""
-    axes = signal.axes_manager.signal_axes
-    return {
-        "names": [str(axis.name) for axis in axes],
-        "size": [int(axis.size) for axis in axes],
-        "scale": [float(axis.scale) for axis in axes],
-        "offset": [float(axis.offset) for axis in axes],
-    }
-
-
-def pixel_map(before: dict, after: dict) -> np.ndarray:
-    """Affine (2, 3) from pixels of the grid `after` to pixels of the grid `before`."""
-    if list(before["names"]) != list(after["names"]):
-        raise ValueError(
-            f"the image axes are {after['names']} but were {list(before['names'])} when the views "
-            "were made: transpose the scan before virtual_stereo(), not its views."
-        )
-    result = np.zeros((2, 3))
-    for i in range(2):
-        size, scale, offset = (before[name][i] for name in ("size", "scale", "offset"))
-        new_size, new_scale, new_offset = (after[name][i] for name in ("size", "scale", "offset"))
-        slope, shift = new_scale / scale, (new_offset - offset) / scale
-        ends = np.array([-0.5, new_size - 0.5]) * slope + shift
-        if ends.min() < -1 or ends.max() > size:
-            raise ValueError(
-                f"the images have {new_size} px of {new_scale:g} from {new_offset:g}, which is no "
-                f"part of the {size} px of {scale:g} from {offset:g} that the views were made "
-                "with: crop them by isig[...] or crop(), or call virtual_stereo() or align() again."
-            )
-        result[i, i], result[i, 2] = slope, shift
-    return result
 
 
 def reduced(signal: BaseSignal) -> tuple:
@@ -72,27 +54,6 @@ def shallow_copy(signal: BaseSignal) -> BaseSignal:
     copy = object.__new__(type(signal))
     copy.__dict__.update(signal.__dict__)
     return copy
-
-
-INCIDENCE = "Stereo.incidence"
-# In the metadata of views that were denoised: the views as recorded, to which depths are fitted.
-RECORDED = "Stereo.Denoising.images"
-# In the metadata: the incidence (N, 2), mrad, that holds for the lines of each view, where they
-# were detected in means of neighbouring views.
-SEEN_FROM = "Stereo.Detection.seen_from"
-# In the metadata: (x, y) of the Kikuchi line in the images, (N, 2), the same for all views.
-KIKUCHI = "Stereo.kikuchi_direction"
-# In the metadata of tilted views that were cropped or binned: x of the tilt axis, px.
-AXIS_COLUMN = "Stereo.tilt_axis_column"
-# In the metadata of segments and virtual pairs, in disc radii: for each view x and y of the middle
-# of its detector with two sizes, and x and y of the point of the band that is nearest the centre.
-APERTURES = "Stereo.Apertures"
-OUTLINES, BAND_CENTRE = f"{APERTURES}.outlines", f"{APERTURES}.band_centre"
-# In the metadata of recorded segments: where their azimuths come from.
-SEGMENT_GEOMETRY = "Stereo.SegmentGeometry"
-# In the metadata of a map of two views: the volume of cores that it shows.
-VOLUME = "Stereo.Detection.Volume"
-VOLUME_FRAME = f"{VOLUME}.transform", f"{VOLUME}.grid"
 
 
 class ViewStack(SafeSaving, Signal2D):
@@ -255,12 +216,12 @@ class ViewStack(SafeSaving, Signal2D):
         >>> pair.set_incidence([4, -4], "tilt").incidence.round(1).tolist()
         [[69.8, 0.0], [-69.8, 0.0]]
         """
-        rows = checks.number_array(incidence, "incidence")
+        rows = number_array(incidence, "incidence")
         known = geometry or self.metadata.get_item("Stereo.geometry")
         largest = np.abs(rows).max(initial=0)
         if rows.shape == (self.n_views,):
             known = check_geometry(known or "tilt")
-            rows = _incidence_of_tilts(rows, known)
+            rows = incidence_of_tilts(rows, known)
         elif known == "tilt" and 0 < largest <= 30 and np.allclose(rows, rows.round(1)):
             # Small round numbers are most likely the degrees of a stage.
             report_doubt(
@@ -312,8 +273,8 @@ class ViewStack(SafeSaving, Signal2D):
         several = stack and self.n_views > 1 and self.axes_manager.signal_dimension == 2
         if args or kwargs or not several or wanted_by.partition(".")[0] == "hyperspy":
             return super().plot(*args, **kwargs)
+        from hyperspy_stereo.plotting.annotated.signal_cards import describe_rotation
         from hyperspy_stereo.plotting.overlay import plot_views
-        from hyperspy_stereo.signals.steps.showing.cards import describe_rotation
 
         few = self.n_views <= 4
         views = self._views_array()
@@ -578,22 +539,6 @@ class ViewStack(SafeSaving, Signal2D):
                 f"isig[...] or inav[...], or rebin the pair before {maker}()."
             )
         return array.reshape(shape)
-
-
-def _incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
-    """Return the incidences (V, 2) in mrad of a specimen's tilts (V,) in degrees."""
-    if geometry != "tilt":
-        raise ValueError(
-            "one number for each view is the tilt of a specimen in degrees, but these "
-            'views are of one exposure (geometry="tiltless"): give rows (theta_x, theta_y) '
-            'in mrad, or set_incidence(tilts, "tilt").'
-        )
-    if not np.abs(tilts).max() <= 85:  # a foil seen edge-on shows nothing
-        raise ValueError(
-            f"tilts are in degrees, between -85 and 85, got {tilts.tolist()}. Rows "
-            "(theta_x, theta_y) are in mrad."
-        )
-    return np.column_stack([1000 * np.deg2rad(tilts), np.zeros(len(tilts))])
 
 
 def _without_directions(signal):

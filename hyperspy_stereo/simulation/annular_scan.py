@@ -5,12 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import fft
 
-from hyperspy_stereo.columns.multislice import (
-    frequencies_squared,
-    propagation,
-    turned,
-    wavelength,
-)
+from hyperspy_stereo.columns.multislice import frequencies_squared, propagation, turned, wavelength
 from hyperspy_stereo.columns.scattering import ScanSettings
 from hyperspy_stereo.columns.transmission import choose_grid, transmit
 from hyperspy_stereo.simulation.crystallite import Crystallite

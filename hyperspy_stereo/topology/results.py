@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.summaries import html_card
+from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.filtrations import FAMILIES

@@ -66,7 +66,6 @@ def _parser() -> argparse.ArgumentParser:
         ("scm", "train the published stereo network"),
         ("matcher", "train the descriptor of the curve matcher"),
         ("columns", "train the network that finds atomic columns"),
-        ("particles", "train the network that outlines particles"),
         ("light_field", "train the network that finds lines in all views of a scan"),
     ):
         add = command(name, f"{name}.train.run", what)
@@ -80,8 +79,6 @@ def _parser() -> argparse.ArgumentParser:
         add("--resume", action="store_true", help="resume the run in --out")
         if name in ("detector", "columns", "light_field"):
             add("--data", **drawn)
-        if name == "particles":
-            add("--micrographs", required=True, help="folder of NAME.jpg and NAME_labels.png")
         if name == "light_field":
             add("--textures", metavar="FOLDER", help="real pictures to lay on the foils' surfaces")
         if name == "detector":
@@ -97,7 +94,6 @@ def _parser() -> argparse.ArgumentParser:
         ("export-scm", "export_scm", "a snapshot of the published stereo network", "scm"),
         ("export-descriptor", "export_descriptor", "a snapshot of the descriptor", "descriptor"),
         ("export-columns", "export_columns", "a snapshot of the column finder", None),
-        ("export-particles", "export_particles", "a snapshot of the particles' U-Net", None),
         ("export-light-field", "export_light_field", "a snapshot of the light field's net", None),
     ):
         add = command(name, f"export.{function}", f"turn {what} into weights with model card")
@@ -115,14 +111,6 @@ def _parser() -> argparse.ArgumentParser:
     )
     add("--weights", required=True, help="name of shipped ones, or a file")
     add("--to", help="folder to write to (default: where they are)")
-    add("--data", **drawn)
-    add = command(
-        "calibrate-matcher",
-        "matcher.calibration.calibrate",
-        "refit the matcher's confidence and sigma",
-    )
-    add("--kind", choices=("learned", "correlation"), default="learned")
-    add("--scenes", type=_count, default=40, help="scenes of each sort")
     add("--data", **drawn)
     return parser
 

@@ -27,12 +27,12 @@ from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
 from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
 from hyperspy_stereo.training.light_field.train import build as build_light_field
 from hyperspy_stereo.training.matcher.train import MatcherConfig
-from hyperspy_stereo.training.particles.train import ParticlesConfig
-from hyperspy_stereo.training.particles.train import build as build_particles
 from hyperspy_stereo.training.scm.train import NetworkSettings, SCMConfig
 from hyperspy_stereo.training.scm.train import build as build_scm
 from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
 from hyperspy_stereo.weights.weight_files import FOLDER, check_target, file_of
+
+CARDS = Path(__file__).with_name("cards")
 
 
 def export_detector(
@@ -79,7 +79,7 @@ def export_detector(
     _checked_path(to, name, "detector")  # before the calibration, which takes minutes
     config = load_config(folder / "config.json", DetectorConfig)
     model, snapshot = build_detector(config), snapshot or chosen_snapshot(folder, config.engine)
-    state, info = _read_run(folder, config, snapshot, model, name, "detector", model.architecture)
+    state, info = read_run(folder, config, snapshot, model, name, "detector", model.architecture)
     if blend is not None:
         before, _ = load_weights(blend, "detector")
         state = {
@@ -149,7 +149,7 @@ def _write_detector(to: str | Path | None, state: dict[str, Any], info: dict[str
     if blend := info.get("blend"):
         how = f"export --run RUN --blend {blend} --name {info['name']}"
         commands.append(f"python -m hyperspy_stereo.training {how}")
-    return _write(
+    return write_weights(
         to,
         state,
         info,
@@ -178,10 +178,10 @@ def export_descriptor(
     config = load_config(Path(folder) / "config.json", MatcherConfig)
     architecture: dict[str, Any] = {"widths": list(config.widths), "channels": config.channels}
     model = descriptor_network(**architecture)
-    state, info = _read_run(folder, config, snapshot, model, name, "descriptor", architecture)
+    state, info = read_run(folder, config, snapshot, model, name, "descriptor", architecture)
     pairs = zip(config.shards, config.shares, strict=True)
     data = ", ".join(f"`{Path(shard).name}` {share:g}" for shard, share in pairs)
-    return _write(to, state, info, channels=config.channels, data=data)
+    return write_weights(to, state, info, channels=config.channels, data=data)
 
 
 def export_scm(
@@ -193,10 +193,10 @@ def export_scm(
     """Export a run of the published stereo network; see `export_descriptor`."""
     config = load_config(Path(folder) / "config.json", SCMConfig)
     own, full = dataclasses.asdict(config.network), dataclasses.asdict(NetworkSettings())
-    state, info = _read_run(folder, config, snapshot, build_scm(config), name, "scm", own)
+    state, info = read_run(folder, config, snapshot, build_scm(config), name, "scm", own)
     small = [f"{key} {own[key]} instead of {full[key]}" for key in full if own[key] != full[key]]
     ranges = zip(config.shards, config.seeds, config.shares, strict=True)
-    return _write(
+    return write_weights(
         to,
         {k: v.half() if v.ndim > 1 else v for k, v in state.items()},  # convolutions in float16
         info,
@@ -220,10 +220,12 @@ def export_columns(
     _checked_path(to, name, "columns")
     config = load_config(Path(folder) / "config.json", ColumnsConfig)
     model = build_columns(config)
-    state, info = _read_run(folder, config, snapshot, model, name, "columns", model.architecture)
+    state, info = read_run(folder, config, snapshot, model, name, "columns", model.architecture)
     info["calibration"] = calibrate_columns(model, config.images)
     error = f"{info['calibration']['error']:.3f}"
-    return _write(to or FOLDER / "particles", state, info, particles=config.particles, error=error)
+    return write_weights(
+        to or FOLDER / "particles", state, info, particles=config.particles, error=error
+    )
 
 
 def export_light_field(
@@ -235,7 +237,7 @@ def export_light_field(
     last = max((number for number, leg in enumerate(legs) if leg.weights.exists()), default=0)
     earlier, leg = legs[:last], legs[last]
     model = build_light_field(dataclasses.replace(config, start=""))
-    state, info = _read_run(
+    state, info = read_run(
         leg.folder, config, snapshot, model, name, "light_field", model.architecture
     )
     training = info["training"]
@@ -258,22 +260,9 @@ def export_light_field(
     others = config.validation_specimens
     to = to or FOLDER / "light_field"
     values = {"specimens": specimens, "others": others, "start": start, "legs": last + 1}
-    return _write(to, halved, info, "segments" if config.segments else None, **values)
-
-
-def export_particles(
-    folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
-) -> Path:
-    """Export a run of the particles' U-Net, say as "particle-outlines-1", in half precision."""
-    config = load_config(Path(folder) / "config.json", ParticlesConfig)
-    model = build_particles(config)
-    state, info = _read_run(folder, config, snapshot, model, name, "particles", model.architecture)
-    info["command"] += " --micrographs FOLDER"
-    halved = {key: tensor.half() if tensor.ndim > 1 else tensor for key, tensor in state.items()}
-    start = ""
-    if config.start:
-        start = f"The run continued from `{config.start}`, the result of `--config particles`."
-    return _write(to or FOLDER / "particles", halved, info, painted=config.painted, start=start)
+    return write_weights(
+        to, halved, info, CARDS / "segments.md" if config.segments else None, **values
+    )
 
 
 def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
@@ -291,7 +280,7 @@ def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
     return path if path.is_file() else best
 
 
-def _read_run(
+def read_run(
     folder: str | Path,
     config: Any,
     snapshot: str | Path | None,
@@ -351,8 +340,8 @@ def _checked_path(to: str | Path | None, name: str, kind: str) -> Path:
     return path
 
 
-def _write(
-    to: str | Path | None, state: dict, info: dict, card_name: str | None = None, /, **values: Any
+def write_weights(
+    to: str | Path | None, state: dict, info: dict, card: Path | None = None, /, **values: Any
 ) -> Path:
     """Write weights, what is known about them, and a model card, by default that of their kind."""
     path = save_weights(_checked_path(to, info["name"], info["kind"]), state, info)
@@ -368,7 +357,7 @@ def _write(
         "minutes": f"{info['training']['seconds'] / 60:.0f}",
         "scores": "\n".join(["| score | value |", "|---|---|", *rows]),
     }
-    card = Path(__file__).parent / "cards" / f"{card_name or info['kind']}.md"
+    card = card or CARDS / f"{info['kind']}.md"
     text = Template(card.read_text(encoding="utf-8")).substitute(known | values)
     write_file(path.with_suffix(".md"), text)
     return path

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.runtime.arguments import real_number
+from hyperspy_stereo.runtime.progress import follow_dask
+from hyperspy_stereo.scan.calibration.scan_state import read
 from hyperspy_stereo.scan.detectors import default_radius
-from hyperspy_stereo.signals.checks import progress, real_number
-from hyperspy_stereo.signals.scan_state import read
 from hyperspy_stereo.signals.steps.calibrating import clear_slit, line_of_detectors
 from hyperspy_stereo.signals.steps.projecting import scan_rotation
 from hyperspy_stereo.signals.steps.showing.display import displayed_views, pixel_scale
@@ -70,7 +71,7 @@ class LiveScan:
                 import dask.array as da
 
                 # The pass over the data is made here; the two images are small.
-                with progress(self._show, 2.0):
+                with follow_dask(self._show, 2.0):
                     pair.data = da.from_array(pair.data.compute(), chunks=pair.data.chunks)
             self._latest = detectors, pair
         return self._latest[1]

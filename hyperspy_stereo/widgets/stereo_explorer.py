@@ -14,8 +14,9 @@ from matplotlib.patches import Circle
 from matplotlib.patheffects import withStroke
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.plotting.detector_chart import show_disc
-from hyperspy_stereo.plotting.overlay import anaglyph, scale_bar, stretch
+from hyperspy_stereo.plotting.overlay import anaglyph, scale_bar
 from hyperspy_stereo.plotting.style import EYES, KIKUCHI, new_figure, plain_style, png_of
 from hyperspy_stereo.runtime.provenance import variable_name
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas

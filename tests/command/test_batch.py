@@ -17,12 +17,12 @@ from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.command.outputs import RESULT_FILES, Result, write_result
 from hyperspy_stereo.files.companions import files_behind
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.plotting.report.page import PAGE
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.markup import render
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-REPORT = PAGE.format(title="", style="", specimen="", sources="From a test", sections="")
+REPORT = str(render("report", "", "", ["a test"], {}, {}))
 
 
 def counted_lines(job):

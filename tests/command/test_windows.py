@@ -123,24 +123,16 @@ def test_a_scan_is_read_directly_without_pread(tmp_path, monkeypatch):
     np.testing.assert_array_equal(frames, COUNTS.reshape(12, 8, 8)[:, 1:7])
 
 
-@pytest.mark.parametrize(
-    ("encoding", "expected"),
-    [
-        ("utf-8", "(2.1 ± 0.4) × 10¹⁴ m⁻², σ −3°, 2 µm"),
-        ("cp1252", "(2.1 ± 0.4) × 10^14 m^-2, sigma -3°, 2 µm"),
-        ("cp437", "(2.1 ± 0.4) x 10^14 m^-2, σ -3°, 2 µm"),
-        ("ascii", "(2.1 +/- 0.4) x 10^14 m^-2, sigma -3 deg, 2 um"),
-    ],
-)
-def test_numbers_survive_any_code_page(encoding, expected, monkeypatch):
-    streams = {name: io.TextIOWrapper(io.BytesIO(), encoding) for name in ("stdout", "stderr")}
+def test_redirected_output_is_utf8_whatever_the_code_page(monkeypatch):
+    streams = {name: io.TextIOWrapper(io.BytesIO(), "cp1252") for name in ("stdout", "stderr")}
     for name, stream in streams.items():
         monkeypatch.setattr(sys, name, stream)
-    console.spell_out_missing_characters()
+    console.write_utf8()
+    text = "(2.1 ± 0.4) × 10¹⁴ m⁻², σ −3°, 2 µm"
     for write in (console.print_line, console.print_warning):
-        write("(2.1 ± 0.4) × 10¹⁴ m⁻², σ −3°, 2 µm")
+        write(text)
     for stream in streams.values():
-        assert stream.buffer.getvalue().decode(encoding).strip().endswith(expected)
+        assert stream.buffer.getvalue().decode().strip().endswith(text)
 
 
 def test_a_script_can_print_a_network_into_a_file(network, monkeypatch):

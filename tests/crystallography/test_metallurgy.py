@@ -86,11 +86,11 @@ def test_a_load_warns_of_indices_that_the_package_has_chosen(is_typed):
     network = drawn([((1, 0, -1), ORIGIN, (1, -2, 1))])
     record = {"g": ["", "(200)"], "zone_axis": ["", "[011]"], "kind": "images"}
     network.note(Series=record | {"indexed_by": "patterns", "are_indices_typed": is_typed})
-    with collect_doubts() as log:
+    with collect_doubts() as doubts:
         network.slip_table()
-        assert not log.categories
+        assert not doubts
         network.slip_table(load=(0, 0, 1))
-    assert ["image 2 has g = (200)" in text for text in log.categories] == [True] * (not is_typed)
+    assert ["image 2 has g = (200)" in each.text for each in doubts] == [True] * (not is_typed)
 
 
 def test_areas_are_pooled_in_the_indices_of_their_grain():

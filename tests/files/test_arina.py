@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import load
-from hyperspy_stereo.files import arina
 from hyperspy_stereo.files.companions import files_behind
+from hyperspy_stereo.files.readers import arina
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 
 ENERGY = "Acquisition_instrument.TEM.beam_energy"

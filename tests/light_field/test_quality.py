@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
-from hyperspy_stereo.engines.light_field.quality import Quality, causes_of_poor_result
+from hyperspy_stereo.engines.light_field.record.quality import Quality, causes_of_poor_result
 
 FACES = np.stack([np.full((4, 4), 10.0), np.full((4, 4), 13.0)])
 GOOD = CoreVolume(

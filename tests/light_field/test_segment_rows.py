@@ -6,10 +6,10 @@ import torch
 from scipy import fft, ndimage
 
 from hyperspy_stereo.engines.light_field.segments import apertures
+from hyperspy_stereo.engines.light_field.segments.apertures import even_sectors
 from hyperspy_stereo.engines.light_field.segments.focusing import Segments, focus_segments
 from hyperspy_stereo.engines.light_field.segments.rows import estimate_light_field
-from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors
-from hyperspy_stereo.signals.steps.segments import sector_angles
+from hyperspy_stereo.scan.segments.sectors import sector_angles
 
 SIDE, ANGLE, ELECTRONS = 96, 45.0, 40_000
 SECTORS = even_sectors((4, 4)) + np.array([20, 0, 0, 0])

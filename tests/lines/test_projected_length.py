@@ -3,7 +3,10 @@
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.lines.projected_length import estimate_length_error, measure_stray_contrast
+from hyperspy_stereo.lines.projected.length_errors import (
+    estimate_length_error,
+    measure_stray_contrast,
+)
 
 SHAPE = 128, 128
 LINE = np.column_stack([np.full(128, 64), np.arange(128)])

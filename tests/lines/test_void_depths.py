@@ -7,7 +7,7 @@ import pytest
 
 from hyperspy_stereo.engines.joint_fit.result.image_calibration import image_calibration
 from hyperspy_stereo.engines.joint_fit.result.probabilities import temper
-from hyperspy_stereo.engines.light_field.quality import Quality
+from hyperspy_stereo.engines.light_field.record.quality import Quality
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 

@@ -20,7 +20,7 @@ from hyperspy_stereo.engines.multiview.result.of_geometry import network_of_geom
 from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.naming import NamedLines
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.series.reading.pixels import fingerprint_of
 
 PIXEL_NM = 1.5  # of the given images

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import numpy as np
 import pytest
 
+from hyperspy_stereo.engines.refinement.checks.refuting import is_refuted
 from hyperspy_stereo.engines.refinement.lines import Line
-from hyperspy_stereo.engines.refinement.refuting import is_refuted
 
 STRAIGHT = np.linspace((0, 0, 0), (60, 0, 20), 21)
 

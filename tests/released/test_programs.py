@@ -52,7 +52,7 @@ def test_every_documented_name_takes_the_calls_that_it_took():
             if announced.isdisjoint(name.split(".")[-2:]):
                 broken.append(name)
             continue
-        if parameters is None:
+        if parameters is None or (inspect.isclass(thing) and issubclass(thing, Warning)):
             continue
         signature = inspect.signature(thing)
         withdrawn = announced - signature.parameters.keys()

@@ -9,7 +9,7 @@ from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning import denoising
 from hyperspy_stereo.scan.cleaning.camera import Camera
-from hyperspy_stereo.signals.steps.denoising import _warn_if_slow
+from hyperspy_stereo.scan.cleaning.denoising import warn_if_slow
 
 SPOT_A, SPOT_B = (3, 4), (12, 10)
 
@@ -134,7 +134,7 @@ def test_spikes_do_not_spread():
 
 def test_long_work_is_announced_before_it_begins():
     with pytest.warns(UserWarning, match=r"will take about \d+ minutes"):
-        _warn_if_slow((2048, 2048, 256, 256))
+        warn_if_slow((2048, 2048, 256, 256))
 
 
 def test_bad_input_is_refused():

@@ -11,10 +11,10 @@ import pytest
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.scan import project
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.cleaning import frame_reader, kept_disc
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.survey import middle_of_scan
-from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")

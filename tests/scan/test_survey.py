@@ -1,8 +1,5 @@
 """The pass over a scan sums and bins exactly, in whichever type it counts."""
 
-import subprocess
-import sys
-
 import numpy as np
 import pytest
 
@@ -32,13 +29,3 @@ def test_the_last_bins_of_a_window_have_fewer_pixels():
     reader = FrameReader(range(2, 19), range(3, 22), binning=3)
     expected = [reader.binned(pattern) for pattern in counts[0]]
     np.testing.assert_array_equal(reader.read(counts)[0], expected)
-
-
-@pytest.mark.slow
-def test_a_lazy_scan_is_read_without_importing_distributed():
-    program = (
-        "import sys, dask.array; from hyperspy_stereo.runtime.cluster import computed; "
-        "print(*computed(dask.array.ones(3).sum()), 'distributed' in sys.modules)"
-    )
-    run = subprocess.run([sys.executable, "-c", program], capture_output=True, check=True)
-    assert run.stdout.split() == [b"3.0", b"False"]

@@ -12,16 +12,16 @@ from hyperspy_stereo import ImageQualityWarning, load
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
+from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import (
+    apply_conservation,
+    find_candidate,
+    with_vector,
+)
 from hyperspy_stereo.engines.light_field.by_hand import corrections
 from hyperspy_stereo.engines.light_field.by_hand.change import changed_network
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.series.by_hand.refit import refit_network
-from hyperspy_stereo.signals.results.chosen_vectors import (
-    apply_conservation,
-    find_candidate,
-    with_vector,
-)
 from tests.series.modelled_series import NODE, junction, lines_in_scan, network_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")

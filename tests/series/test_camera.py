@@ -9,7 +9,7 @@ from hyperspy_stereo.engines.joint_fit.camera import OwnCamera, guess_setup
 from hyperspy_stereo.engines.joint_fit.camera_check import TracedScan, check_setup
 from hyperspy_stereo.engines.joint_fit.registration import Curves
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
-from hyperspy_stereo.signals.steps.crystal.orienting import detector_to_scan
+from hyperspy_stereo.scan.indexing.typed_orientation import detector_to_scan
 
 ROTATION = 25.0
 BAND_AZIMUTHS = (10.0, 65.0, 130.0)

@@ -1,7 +1,5 @@
 """Steps of single scans: their warnings, what is remembered of them, and the clock of their bar."""
 
-import time
-
 import numpy as np
 import pytest
 
@@ -33,16 +31,3 @@ def test_only_a_changed_scan_is_done_again_and_each_keeps_its_warning(n_threads,
     scans[2].axes_manager[0].scale = 2
     assert run() == ([0, 7, 2], ["a: It has 0.", "b: It has 7.", "c: It has 2."])
     assert sorted(calls[3:]) == [2, 7]
-
-
-def test_the_bar_weighs_its_stages_and_is_redrawn_during_a_step(capsys, monkeypatch):
-    monkeypatch.setattr(progress, "REDRAW_SECONDS", 0.01)
-    monkeypatch.setattr(progress, "is_live", lambda _: True)
-    with progress.stages(["Short", "Long"], "Done", True, [1, 9]) as job:
-        job.begin("Long")
-        job.advance(0.5)
-        shown, deadline = "", time.monotonic() + 30
-        while shown.count(" 55 %") < 3 and time.monotonic() < deadline:
-            time.sleep(0.02)
-            shown += capsys.readouterr().out
-    assert shown.count(" 55 %") >= 3 and "left" in shown

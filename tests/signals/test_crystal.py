@@ -19,8 +19,8 @@ from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import band_along
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.steps.crystal import orienting
-from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 
@@ -200,7 +200,7 @@ def test_a_typed_orientation_that_fits_keeps_its_indices_and_gets_the_measured_t
 @pytest.mark.slow
 @pytest.mark.parametrize("doubt", ["rival", "angle"])
 def test_an_unsure_pattern_does_not_overrule_a_typed_orientation(scan, monkeypatch, doubt):
-    lattice = MeasuredLattice.of_scan(scan)
+    lattice = scan_state.read_lattice(scan)
     unsure = {
         "rival": replace(lattice, matrices=[*lattice.matrices, np.eye(3)]),
         "angle": replace(lattice, convergence_angle=52.0),
@@ -214,7 +214,7 @@ def test_an_unsure_pattern_does_not_overrule_a_typed_orientation(scan, monkeypat
 
 @pytest.mark.slow
 def test_the_crystal_has_the_band_between_its_edges_unless_a_rival_disagrees(scan):
-    stereo, lattice = scan.metadata.Stereo, MeasuredLattice.of_scan(scan)
+    stereo, lattice = scan.metadata.Stereo, scan_state.read_lattice(scan)
     middle, _ = lattice.predict_band(stereo.kikuchi_azimuth)
     between_edges = np.mean(stereo.kikuchi_edges)
     assert stereo.Disc.radius * np.mean(middle) == pytest.approx(between_edges, abs=0.4)

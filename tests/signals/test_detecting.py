@@ -95,7 +95,7 @@ def test_default_method_is_the_one_constant(pair, tiny_detector):
         (
             {"method": "unet", "colour": 1},
             TypeError,
-            "there are artefacts, augment, bundles, device, holes, mode, polarity, roi, scales",
+            "unexpected keyword argument 'colour'",
         ),
         ({"method": "unet", "weights": "no-such-weights"}, ValueError, "no weights named"),
         ({"method": "unet", "weights": "model.pt"}, ValueError, "pickle"),

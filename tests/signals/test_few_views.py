@@ -12,9 +12,10 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.engines.light_field.segments.apertures import even_sectors
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
-from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors, read_apertures
+from hyperspy_stereo.signals.steps.few_views.apertures import read_apertures
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
 
 ANGLE = 60.0

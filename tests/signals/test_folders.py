@@ -21,11 +21,11 @@ from hyperspy_stereo import (
     load,
 )
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.files.stated import microscope_tags
 from hyperspy_stereo.lines.detection.polarity import Polarity
 from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
-from hyperspy_stereo.signals.steps.settings import tags
 from tests.signals.test_logbook import TEM, TILTS, as_signal, foil, pair, read  # noqa: F401
 
 # ruff: noqa: F811 - `read` is a fixture
@@ -151,7 +151,7 @@ def test_a_name_makes_a_pattern_only_of_what_may_be_one(folder):
     as_signal(foil(0), TILTS[0]).save(folder / "1 diffraction contrast.hspy")
     as_signal(spots(), TILTS[0]).save(folder / "1 SAED.hspy")
     scanned = as_signal(spots(1), TILTS[1])
-    scanned.metadata.set_item(tags.ACQUISITION_MODE, "STEM")
+    scanned.metadata.set_item(microscope_tags.ACQUISITION_MODE, "STEM")
     scanned.save(folder / "2 HAADF Diffraction.hspy")
     assert [row.file.stem[:3] for row in draft_notes(folder)] == ["1 d", "2 H"]
 
@@ -173,7 +173,7 @@ def test_an_impossible_convergence_in_a_file_is_unknown(read, angle):
 def test_the_scan_rotation_of_tia_and_of_gatan_stacks_is_read(path):
     image = as_signal(foil())
     image.original_metadata.set_item(path, 33.0)
-    assert tags.read_scan_rotation(image) == 33
+    assert microscope_tags.read_scan_rotation(image) == 33
 
 
 def test_the_name_of_a_file_tells_its_mode_unless_it_lists_detectors(read, folder):
@@ -226,7 +226,7 @@ def test_an_option_that_loses_against_the_table_says_so(folder, capsys, monkeypa
     monkeypatch.setattr("hyperspy_stereo.series.reconstructing.reconstruct_images", refuse)
     with collect_doubts() as log:
         main(["series", "area", "--crystal=Ni", option])
-    said = " ".join([*capsys.readouterr(), *log.categories])
+    said = " ".join([*capsys.readouterr(), *(doubt.text for doubt in log)])
     assert f"{option.partition('=')[0]} is " in said
 
 
@@ -267,7 +267,7 @@ def test_a_calibration_under_other_settings_is_doubted(read, change, words):
     with collect_doubts() as log:
         images = recorded_with(**{"microscope": "Talos"} | change)
         assert read(images, microscope=earlier).notes.holder_axis == 31
-    doubts = [text for text in log.categories if "earlier series" in text]
+    doubts = [doubt.text for doubt in log if "earlier series" in doubt.text]
     assert [words in text for text in doubts] == ([True] if words else [])
 
 

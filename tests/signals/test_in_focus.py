@@ -7,16 +7,16 @@ import pytest
 
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan
-from hyperspy_stereo.engines.light_field.quality import (
+from hyperspy_stereo.engines.light_field.record.quality import (
     Quality,
     allow_for_aberration,
     allow_for_rotation,
 )
 from hyperspy_stereo.engines.light_field.rotation import Azimuth, LineEvidence, combine_azimuths
+from hyperspy_stereo.engines.light_field.rotation_choice import settle_rotation
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
 from hyperspy_stereo.runtime.doubts import DoubtCode, collect_doubts
 from hyperspy_stereo.scan.rotation import RotationFit
-from hyperspy_stereo.signals.steps.rotation_by_lines import settle_rotation
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

@@ -15,11 +15,10 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.engines.light_field import volume
+from hyperspy_stereo.engines.light_field import core_networks, volume
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
 from hyperspy_stereo.plotting.report.figures import micrograph_html
-from hyperspy_stereo.signals.steps import core_networks
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 from hyperspy_stereo.weights.weight_files import file_of
 

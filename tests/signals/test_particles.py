@@ -162,7 +162,7 @@ def test_bars_and_text_are_not_particles(made, texts):
 def test_progress_is_shown_when_asked_for(views, monkeypatch):
     asked = []
     monkeypatch.setattr(
-        "hyperspy_stereo.signals.steps.particles.detection.progress",
+        "hyperspy_stereo.signals.steps.particles.detection.follow_dask",
         lambda show, minimum=0.0: asked.append(show) or nullcontext(),
     )
     views.detect_particles(diameter=5, show_progressbar=True)
@@ -198,7 +198,7 @@ TABLE = {
         ValueError,
         "method='hough', threshold=",
     ),
-    "unknown option": (lambda v, m: v.detect_particles(colour=1), TypeError, "there are false"),
+    "unknown option": (lambda v, m: v.detect_particles(colour=1), TypeError, "argument 'colour'"),
     "diameter larger than the field": (
         lambda v, m: v.detect_particles(diameter=100),
         ValueError,

@@ -8,10 +8,10 @@ import pytest
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
+from hyperspy_stereo.engines.light_field import core_networks
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals.steps import core_networks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.weights.weight_files import file_of
 

@@ -4,7 +4,7 @@ import hyperspy.api as hs
 import numpy as np
 import pytest
 
-from hyperspy_stereo.signals.steps.rollback import restore_on_failure
+from hyperspy_stereo.scan.calibration.rollback import restore_on_failure
 
 
 def test_changed_added_and_deleted_entries_are_restored():

@@ -11,12 +11,13 @@ from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration import scan_basis
+from hyperspy_stereo.scan.calibration.scan_basis import Basis, Stored
+from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
-from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.signals.renewal.scan_basis import Basis, Stored
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
-from hyperspy_stereo.signals.steps.crystal import indexing
+from hyperspy_stereo.scan.indexing import doubts as indexing_doubts
 from hyperspy_stereo.simulation.files import write_mib
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning", "ignore::FutureWarning")
@@ -269,7 +270,7 @@ def nickel():
 @pytest.fixture
 def without_other_lattices(monkeypatch):
     """They take half of the time, and have tests of their own."""
-    monkeypatch.setattr(indexing, "other_packings", lambda _: [])
+    monkeypatch.setattr(indexing_doubts, "other_packings", lambda _: [])
 
 
 @pytest.mark.slow

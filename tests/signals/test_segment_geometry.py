@@ -6,11 +6,11 @@ import pytest
 
 from hyperspy_stereo import StereoPair, load
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.files.readers import hyperspy_readers
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.segments.amplifiers import are_inverted, find_opposite_images
 from hyperspy_stereo.scan.segments.orders import find_arrangement
-from hyperspy_stereo.signals import loading
 from hyperspy_stereo.signals.steps.few_views.apertures import read_apertures
 from hyperspy_stereo.signals.steps.few_views.segment_geometry import (
     check_for_lines,
@@ -233,8 +233,8 @@ def test_sorted_images_keep_their_own_azimuths_or_warn():
 
 def test_load_sorts_named_rings_and_says_how_to_give_films(tmp_path, monkeypatch):
     signals = titled(["S_Outer2", "S_Inner1", "HAADF", "S_Outer1", "S_Inner2"])
-    monkeypatch.setattr(loading.hs, "load", lambda *_, **__: signals)
-    monkeypatch.setattr(loading, "refuse_truncated", lambda _: None)
+    monkeypatch.setattr(hyperspy_readers.hs, "load", lambda *_, **__: signals)
+    monkeypatch.setattr(hyperspy_readers, "refuse_truncated", lambda _: None)
     (tmp_path / "velox.dm4").write_bytes(b"")
     assert load(tmp_path / "velox.dm4").data.min(axis=(1, 2)).astype(int).tolist() == [1, 4, 3, 0]
     signals = [
@@ -259,9 +259,9 @@ def test_segments_across_a_bend_contour_are_no_differences():
 
 def test_load_takes_the_quadrants_out_of_a_file_with_several_images(tmp_path, monkeypatch):
     signals = titled(["iDPC", "DF4-C", "DF4-B", "A-C", "DF4-A", "DF4-D"])
-    monkeypatch.setattr(loading.hs, "load", lambda *_, **__: signals)
+    monkeypatch.setattr(hyperspy_readers.hs, "load", lambda *_, **__: signals)
     (tmp_path / "velox.dm4").write_bytes(b"")
-    monkeypatch.setattr(loading, "refuse_truncated", lambda _: None)
+    monkeypatch.setattr(hyperspy_readers, "refuse_truncated", lambda _: None)
     stack = load(tmp_path / "velox.dm4")
     assert stack.data.min(axis=(1, 2)).astype(int).tolist() == [4, 2, 1, 5]
     assert StereoPair.from_segments(stack, convergence_angle=40).n_views == 4

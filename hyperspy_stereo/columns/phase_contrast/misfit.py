@@ -10,9 +10,7 @@ from scipy import linalg, optimize, sparse
 from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.columns.counting import (
-    neighbours_of,
-)
+from hyperspy_stereo.columns.counting import neighbours_of
 from hyperspy_stereo.columns.image_model import ImageModel, Imaging
 
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 
-MAX_TILT_DEG = 35.0  # between two beam directions; beyond it too little of a foil is in both
-
 
 def reflection_label(foil: FoilOrientation) -> str:
     """Return the indices of a foil's g, such as (1-11)."""

@@ -14,7 +14,7 @@ from hyperspy_stereo.engines.light_field import linking
 from hyperspy_stereo.engines.light_field.cores import INCLUSION, CoreVolume
 from hyperspy_stereo.engines.light_field.depths import Section
 from hyperspy_stereo.engines.light_field.loops import Loop, find_loops
-from hyperspy_stereo.engines.light_field.quality import (
+from hyperspy_stereo.engines.light_field.record.quality import (
     Quality,
     allow_for_aberration,
     quality_features,

@@ -12,10 +12,10 @@ from hyperspy_stereo.crystallography.further_reflections import FurtherReflectio
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.engines.refinement.beams import Row
 from hyperspy_stereo.engines.refinement.calibration import trusted_moves
+from hyperspy_stereo.engines.refinement.checks.refuting import is_refuted
 from hyperspy_stereo.engines.refinement.lines import Line, refined_pieces
 from hyperspy_stereo.engines.refinement.misfit import Fit
 from hyperspy_stereo.engines.refinement.objective import State
-from hyperspy_stereo.engines.refinement.refuting import is_refuted
 from hyperspy_stereo.engines.refinement.search import Search
 from hyperspy_stereo.engines.refinement.vectors import Vectors
 from hyperspy_stereo.engines.refinement.views import BandViews

@@ -10,6 +10,9 @@ from typing import NamedTuple
 import numpy as np
 from scipy import fft
 
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+
 MIN_BRIGHTNESS = 0.3  # of a frame or a tile, over its median in time
 N_TILES = 8  # along each side
 MIN_LOST_FRACTION = 0.03  # of the rows or columns, that an unfinished frame has without any signal
@@ -131,3 +134,22 @@ def _measure_redundancy(
         return 1, 1.0
     lag = 1 + int(np.argmax(correlations < MIN_CORRELATION))
     return lag, float(1 + 2 * correlations[: lag - 1].sum())
+
+
+def warn_of_film(film: np.ndarray) -> None:
+    """Name the broken and the repeated frames of a film of views (T, V, H, W)."""
+    of_views = np.moveaxis(film, 1, 0)
+    surveys = [survey_frames(frames, is_bright_field=False) for frames in of_views]
+    if len(broken := np.flatnonzero(~np.all([each.is_whole for each in surveys], axis=0))):
+        report_doubt(
+            f"These frames are blank, dark or unfinished: frame {', '.join(map(str, broken))}. "
+            "What they lack is missing from their results; link() steps over `gap` frames.",
+            ImageQualityWarning,
+        )
+    if (redundancy := min(each.redundancy for each in surveys)) > 1:
+        report_doubt(
+            f"The frames are not independent: {redundancy:.1f} of them share the noise of one, "
+            "as repeated or averaged frames do. Speeds between neighbouring frames are then "
+            f"wrong: take the recorded frames, as by inav[:, ::{surveys[0].lag}].",
+            ImageQualityWarning,
+        )

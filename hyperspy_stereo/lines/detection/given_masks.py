@@ -27,3 +27,18 @@ def read_line_mask(values: np.ndarray) -> np.ndarray:
         "neither probabilities from 0 to 1 nor the numbers of lines. Choose a threshold, such as "
         f"mask > {(float(levels[0]) + float(levels[-1])) / 2:g}."
     )
+
+
+def check_probabilities(array: np.ndarray) -> np.ndarray:
+    """Return the values of a map, with 0 for NaN; refuse what cannot be a probability."""
+    array = np.asarray(array)
+    if np.iscomplexobj(array) or array.dtype.kind not in "buif":
+        raise TypeError(f"a map of lines must contain real numbers, got dtype {array.dtype}.")
+    if np.isnan(array).any():
+        array = np.where(np.isnan(array), 0, array)
+    if array.size and (array.min() < 0 or array.max() > 1):
+        raise ValueError(
+            f"a map of lines must contain probabilities from 0 to 1, got {array.min():g} to "
+            f"{array.max():g}: give a mask to from_masks(), or call detect_dislocations()."
+        )
+    return array

@@ -11,12 +11,7 @@ from scipy.linalg import solveh_banded
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import as_incidence, disparity_per_depth, incidence_pair
-from hyperspy_stereo.lines.fit.depth import (
-    SETTINGS,
-    bend_per_point,
-    line_start,
-    stiffness,
-)
+from hyperspy_stereo.lines.fit.depth import SETTINGS, bend_per_point, line_start, stiffness
 from hyperspy_stereo.lines.fit.refine import ALIGNED, with_parallax
 from hyperspy_stereo.lines.fit.reprojection import Projection
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy.ndimage import uniform_filter
 
-from hyperspy_stereo.image.limits import LARGE_PIXELS
+from hyperspy_stereo.image.inputs.limits import LARGE_PIXELS
 from hyperspy_stereo.image.smoothing import gaussian
 from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 from hyperspy_stereo.weights.weight_files import file_of, load_weights, stamp_of

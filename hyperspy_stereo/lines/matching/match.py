@@ -48,13 +48,7 @@ from hyperspy_stereo.lines.matching.subpixel import (
     parabola,
     smooth_along,
 )
-from hyperspy_stereo.lines.tracing import (
-    Chains,
-    Ridges,
-    build_chains,
-    find_ridges,
-    grow_mask,
-)
+from hyperspy_stereo.lines.tracing import Chains, Ridges, build_chains, find_ridges, grow_mask
 from hyperspy_stereo.runtime.threads import in_threads
 
 

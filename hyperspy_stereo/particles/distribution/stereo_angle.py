@@ -19,7 +19,7 @@ from scipy.special import xlogy
 from hyperspy_stereo.particles.distribution.radial_distribution import FEWEST, RadialDistribution
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.results.cloud import ParticleCloud
+    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 
 def stretched(cloud: ParticleCloud, factor: float) -> ParticleCloud:

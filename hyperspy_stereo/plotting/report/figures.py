@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import base64
 import io
-from html import escape
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from markupsafe import Markup
 from matplotlib import rc_context, rcParams
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.collections import LineCollection
@@ -42,6 +42,7 @@ from hyperspy_stereo.plotting.report.match import (
 )
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
+from hyperspy_stereo.runtime.markup import html_paragraphs, render
 from hyperspy_stereo.runtime.summaries import describe_explained
 
 if TYPE_CHECKING:
@@ -51,8 +52,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
 DPI = 150
-FRAME = """<iframe title="{title}" loading="lazy" srcdoc="{page}"
-style="border: 0; width: 100%; height: 34rem"></iframe>"""
 WIDTH_INCH = 7.0
 LEGEND_INCH = 0.45
 N_MATCH_ROWS = 4
@@ -87,7 +86,7 @@ def micrograph_html(result: Any) -> str:
 def scene_html(result: Any) -> str:
     """Return a network or a cloud in space, as HTML that contains the figure."""
     if len(result.points) == 0:
-        return "<p>Nothing was found.</p>"
+        return html_paragraphs(["Nothing was found."])
     colour, meaning = ("burgers", "Burgers vector") if has_vectors(result) else ("depth", "depth")
     figure = new_figure(WIDTH_INCH, 4.4)
     # The picture is cropped to all that is drawn, including the key to the colours.
@@ -104,7 +103,7 @@ def rotatable_html(network: Any) -> str:
     if network.n_lines == 0:
         return ""
     scene = network_scene(network, "burgers" if has_vectors(network) else "depth")
-    return FRAME.format(title=escape(scene.title), page=escape(page.scene_html(scene)))
+    return render("frame", scene.title, page.scene_html(scene))
 
 
 def has_vectors(result: Any) -> bool:
@@ -169,7 +168,7 @@ def figures_html(result: Any) -> str:
                 f"{np.nanmean(loops.diameter_errors / loops.diameters):.0%}."
             )
         figures.append((_loop_histogram(loops), caption))
-    return "\n".join(_captioned(figure, caption) for figure, caption in figures)
+    return Markup().join(_captioned(figure, caption) for figure, caption in figures)
 
 
 @plain_style
@@ -179,7 +178,7 @@ def match_html(match: Match | None) -> str:
         return ""
     caption = f"The simulated images of the lines {describe_explained(match.explained)}."
     if len(match.angles) == 0:
-        return f"<p>{escape(caption)}</p>"
+        return html_paragraphs([caption])
     caption += " Each column is one incidence across the Kikuchi band."
     figure = plot_match(match, N_MATCH_ROWS, new_figure(WIDTH_INCH, 5, layout="constrained"))
     return _captioned(figure, caption)
@@ -208,7 +207,7 @@ def prediction_html(network: Any) -> str:
         return ""
     caption = f"Cross-validation, {describe_prediction(prediction)}."
     if np.isnan(prediction.distances).all():
-        return f"<p>{escape(caption)}</p>"
+        return html_paragraphs([caption])
     caption += (
         " Images were left out in turn, and the lines were fitted to the others. The "
         "constant-depth baseline has the same lines in the middle plane of the foil. Bars are "
@@ -271,8 +270,7 @@ def indexed_pattern_html(indexed: IndexedPattern) -> str:
 
 
 def _captioned(figure: Figure, caption: str) -> str:
-    image = f'<img alt="{escape(caption)}" src="{_data_address(figure)}">'
-    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
+    return render("figure", _data_address(figure), caption)
 
 
 def _series_figure(network: Any) -> tuple[Figure, str]:

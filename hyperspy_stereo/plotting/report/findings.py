@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from html import escape
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.lines.density import has_measured_volume, visible_fraction_of
@@ -11,7 +10,7 @@ from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.runtime.doubt_records import warnings_of
-from hyperspy_stereo.runtime.summaries import html_table
+from hyperspy_stereo.runtime.markup import html_paragraphs, html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -94,5 +93,5 @@ def verdict_html(network: DislocationNetwork, summary: list[tuple[str, str]]) ->
 
 def warnings_html(result: Any) -> str:
     """Return the recorded warnings of a network or a cloud."""
-    paragraphs = [f'<p class="warning">{escape(text)}</p>' for text in warnings_of(result)]
-    return "".join(paragraphs) or "<p>No warnings were recorded.</p>"
+    doubts = html_paragraphs(warnings_of(result), "warning")
+    return doubts or html_paragraphs(["No warnings were recorded."])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,8 +10,14 @@ import numpy as np
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.plotting.report.page import FOLDED, PAGE, STYLE, _flattened, _numbered, _table
-from hyperspy_stereo.runtime.summaries import html_table
+from hyperspy_stereo.plotting.report.tables import list_settings, table_html
+from hyperspy_stereo.runtime.markup import (
+    html_list,
+    html_paragraphs,
+    html_table,
+    png_address,
+    render,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
@@ -24,7 +28,6 @@ DETECTORS = {
     "masks": "were traced from a given mask",
     "edited": "were traced from a corrected map",
 }
-FIGURE = '<figure><img alt="{caption}" src="{source}"><figcaption>{caption}</figcaption></figure>'
 CAPTION = (
     "The lines that count are orange, and purple lines were removed. The detector is unsure of "
     "dotted lines. Green parts are no part of the area."
@@ -74,28 +77,20 @@ def write_single_report(result: ProjectedLines, path: str | Path) -> Path:
     path, _ = path_to_write(path, (".html",))
     kinds.REPORT.check_target(path)
     record = result.provenance.get("Stereo", {})
-    picture = result._png(width=8.0, dpi=150.0)
-    source = f"data:image/png;base64,{base64.b64encode(picture).decode('ascii')}"
-    warnings = [f'<p class="warning">{escape(text)}</p>' for text in record.get("warnings", [])]
+    picture = png_address(result._png(width=8.0, dpi=150.0))
+    doubts = html_paragraphs(record.get("warnings", []), "warning")
     shown = {
-        "Result": html_table("", result._list_figures()) + "".join(warnings),
-        "What is counted": FIGURE.format(caption=CAPTION, source=source),
-        "Methods": f"<p>{escape(result.methods)}</p>",
+        "Result": html_table("", result._list_figures()) + doubts,
+        "What is counted": render("figure", picture, CAPTION),
+        "Methods": html_paragraphs([result.methods]),
     }
     table = result.table().drop(columns="units")
     folded = {
-        "Corrections": _numbered(record.get("edits", [])),
-        "Lines": _table(table, result.units, f"Lengths and positions are in {result.units}."),
-        "All settings": html_table("", list(_flattened(result.provenance))),
+        "Corrections": html_list(record.get("edits", []), is_numbered=True),
+        "Lines": table_html(table, result.units, f"Lengths and positions are in {result.units}."),
+        "All settings": html_table("", list(list_settings(result.provenance))),
     }
-    sections = [f"<h2>{name}</h2>\n{html}" for name, html in shown.items()]
-    sections += [FOLDED.format(name=name, html=html) for name, html in folded.items() if html]
-    sources = ", ".join(record.get("sources", [])) or "data that name no file"
-    page = PAGE.format(
-        title="Dislocations in one image",
-        style=STYLE,
-        specimen="",
-        sources=escape(f"From {sources}"),
-        sections="\n".join(sections),
+    page = render(
+        "report", "Dislocations in one image", "", record.get("sources", []), shown, folded
     )
     return write_file(path, page)

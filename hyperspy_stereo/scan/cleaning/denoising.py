@@ -8,6 +8,7 @@ the mixture is that with which one part predicts the other best (A. Krull et al.
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
@@ -18,6 +19,8 @@ from scipy import linalg, ndimage
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.runtime.compiled import compiled
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning.camera import Camera
 
 if TYPE_CHECKING:
@@ -43,6 +46,8 @@ VARIATION_EDGES = (0.03, 0.1, 0.5)
 N_CLASSES = (len(BRIGHTNESS_EDGES) + 1) * (len(VARIATION_EDGES) + 1)
 N_ESTIMATES = 10
 RIDGE = 10.0  # inverse of the variance that the weights of a mixture have a priori
+COUNTING_NOISE = (0.75, 2.0)  # variance over mean of counts, with some contrast between patterns
+MAX_QUIET_MINUTES = 10
 
 
 def denoise_patterns(stack: NDArray | Array, gain: float, camera: Camera) -> Array:
@@ -253,3 +258,46 @@ def _mix(estimates: NDArray, classes: NDArray, weights: NDArray) -> NDArray:
     for estimate, weight in zip(estimates, weights.T, strict=True):
         mixture += estimate * weight.take(classes)
     return np.maximum(mixture, 0)
+
+
+def choose_gain(camera: Camera) -> float:
+    """Return the value of one electron as the noise shows it, and warn unless that is 1."""
+    advice = (
+        f"Give the value of one electron; the noise suggests denoise(gain={camera.noise_gain:.2g})."
+    )
+    if camera.noise_gain and not camera.quantum:
+        raise ValueError(
+            f"the patterns are not counts of electrons: values are not whole. {advice}"
+        )
+    lowest, highest = COUNTING_NOISE
+    if camera.quantum > 1 and camera.noise_gain > lowest * camera.quantum:
+        gain = camera.quantum
+        fact = f"All values are multiples of {gain:g}, which is taken as the gain."
+    elif camera.spread:
+        return camera.noise_gain
+    elif 0 < camera.noise_gain < lowest:
+        gain = camera.noise_gain
+        fact = f"The pixels have {gain:.2g} times the variance of counts, taken as their gain."
+    elif camera.noise_gain > highest:
+        gain = 1.0
+        fact = (
+            f"Adjacent patterns differ {camera.noise_gain:.2g} times as much (in variance) as "
+            "counted electrons would, and this is kept as contrast."
+        )
+    else:
+        return 1.0
+    report_doubt(f"{fact} {advice}", ImageQualityWarning)
+    return gain
+
+
+def warn_if_slow(shape: tuple[int, ...]) -> None:
+    from dask.system import CPU_COUNT
+
+    minutes = expected_seconds(shape) / CPU_COUNT / 60
+    if minutes > MAX_QUIET_MINUTES:
+        warnings.warn(
+            f"Denoising this scan will take about {minutes:.0f} minutes on {CPU_COUNT} cores. Bin "
+            "the patterns by s.rebin(scale=(1, 1, 2, 2)), or take a part by s.inav[...].",
+            UserWarning,
+            stacklevel=4,
+        )

@@ -11,7 +11,6 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.sampling import shifted_linearly
-from hyperspy_stereo.runtime.cluster import computed
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.bands.over_scan import Cells
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks, part_of
@@ -235,7 +234,7 @@ class DiscFrames:
         if fits_in_memory(self.stack, self.reader, typical_values):
             rows = map_blocks(self.stack, _compact_patterns, self.reader)
             areas, results = zip(*(block for row in rows for block in row), strict=True)
-            blocks = list(zip(areas, computed(*results), strict=True))
+            blocks = list(zip(areas, dask.compute(*results), strict=True))
             keep(self.stack, KeptDisc(assembled(blocks), self.reader, has_spikes=True))
 
     def remembered(self, kind: str, settings: tuple, make: Callable[[], Result]) -> Result:
@@ -296,7 +295,7 @@ class DiscFrames:
         if kept is not None:
             return np.array(in_threads(lambda row: np.tensordot(row, weights), kept))
         blocks = map_blocks(self.stack, _weighted_sums, self.reader, weights)
-        return computed(joined(blocks, weights.shape[2:]))[0]
+        return dask.compute(joined(blocks, weights.shape[2:]))[0]
 
     def _kept(self, area: Area | None) -> np.ndarray | None:
         """Return the kept patterns of an area, or of the whole scan."""

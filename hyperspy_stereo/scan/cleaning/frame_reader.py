@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
+import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.runtime.cluster import computed
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks
 from hyperspy_stereo.scan.cleaning.frame_kernels import bin_frames, count_above, mend_spikes
 from hyperspy_stereo.scan.direct_reading import FrameFile, frame_batches
@@ -155,7 +155,7 @@ class FrameReader:
 def read_patterns(stack: np.ndarray | Array, reader: FrameReader, n_blocks: int) -> np.ndarray:
     """Return all patterns (Ny, Nx, h, w) of a small scan as a reader makes them."""
     blocks = map_blocks(stack, _patterns, reader, n_blocks=n_blocks)
-    (patterns,) = computed(joined(blocks, reader.shape))
+    (patterns,) = dask.compute(joined(blocks, reader.shape))
     return patterns
 
 

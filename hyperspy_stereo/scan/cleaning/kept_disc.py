@@ -10,10 +10,10 @@ import dask
 import numpy as np
 from dask.utils import parse_bytes
 
+from hyperspy_stereo.files.lazy_sources import file_stamps
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.scan.cleaning.blocks import Area
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader
-from hyperspy_stereo.scan.source_files import file_stamps
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
+import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.runtime.cluster import computed
 from hyperspy_stereo.scan.cleaning.blocks import BLOCKS_PER_SIDE, Area, block_edges, map_blocks
 from hyperspy_stereo.scan.cleaning.frame_kernels import add_excess, survey_frames
 from hyperspy_stereo.scan.cleaning.frame_reader import (
@@ -221,7 +221,7 @@ def _read_blocks(
 ) -> list[tuple[Area, _Block]]:
     rows = map_blocks(stack, _read_block, reader, disc_reader, n_blocks=n_blocks)
     areas, results = zip(*(block for row in rows for block in row), strict=True)
-    return list(zip(areas, computed(*results), strict=True))
+    return list(zip(areas, dask.compute(*results), strict=True))
 
 
 def _sums(blocks: list[tuple[Area, _Block]], shape: tuple[int, ...], n_blocks: int) -> np.ndarray:

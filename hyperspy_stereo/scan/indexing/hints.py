@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import product
 
@@ -75,3 +76,14 @@ def nearest_zone_axis(
     angles = np.degrees(np.arccos(np.clip(-directions @ matrix[2] / lengths, -1, 1)))
     best = np.lexsort([lengths, angles.round(3), indices @ g != 0])[0]
     return indices[best], float(angles[best])
+
+
+def checked_hints(
+    material: Crystal, g: Sequence[int] | None, zone_axis: Sequence[float] | None
+) -> Hints:
+    """Return what a user has given as three indices each."""
+    direction = None
+    if zone_axis is not None:
+        u, v, w = map(float, material.direction_indices(zone_axis))
+        direction = u, v, w
+    return Hints(None if g is None else material.plane_indices(g), direction)

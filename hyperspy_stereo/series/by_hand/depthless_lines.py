@@ -15,7 +15,7 @@ from hyperspy_stereo.engines.multiview.result.of_tracks import SIGMA_PER_THICKNE
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, PosedImages
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
 from hyperspy_stereo.signals.results.network import DislocationNetwork

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
+from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import apply_conservation
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.multiview.result.assembly import project_points
 from hyperspy_stereo.lines.selection import labelled_part
@@ -12,7 +13,6 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import is_in_fields, series_of
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
-from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 REASON = "outside the chosen area"

@@ -7,6 +7,7 @@ from dataclasses import replace
 import numpy as np
 from scipy.spatial.distance import cdist
 
+from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import apply_conservation
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -21,7 +22,6 @@ from hyperspy_stereo.lines.series.verdicts import (
     measured_verdicts,
     verdicts_by_hand,
 )
-from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong

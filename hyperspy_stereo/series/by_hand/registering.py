@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata

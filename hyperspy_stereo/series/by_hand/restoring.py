@@ -8,6 +8,7 @@ from dataclasses import replace
 import numpy as np
 from skimage import measure
 
+from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import apply_conservation
 from hyperspy_stereo.engines.joint_fit.result.new_lines import judge_new_lines
 from hyperspy_stereo.engines.light_field.by_hand.change import Change, changed_network
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
@@ -28,7 +29,6 @@ from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import verdicts_by_hand
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines
 from hyperspy_stereo.series.by_hand.overruling import with_verdicts
-from hyperspy_stereo.signals.results.chosen_vectors import apply_conservation
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 RESTORED_CONFIDENCE = 1.0  # the user has looked at the line

@@ -23,6 +23,7 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.preparing import binning_for
 from hyperspy_stereo.engines.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.image.inputs.modes import checked_modes
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_of
@@ -40,7 +41,6 @@ from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
 from hyperspy_stereo.series.request import OperatorNotes, Options
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.settings.modes import checked_modes
 
 # Up to these sizes the contrast fit takes a few minutes, and runs by default.
 MAX_REFINED_AREA_NM2 = 560.0**2

@@ -16,22 +16,21 @@ from hyperspy_stereo.engines.joint_fit.images.registering import Registration, r
 from hyperspy_stereo.engines.joint_fit.result.stored_fit import posed_images_of
 from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
+from hyperspy_stereo.image.inputs.roi import Grid, describe_roi, roi_contains
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
 from hyperspy_stereo.runtime.doubt_records import doubts_of, records_doubts, set_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
-from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.progress import shows_progress, stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.series.given_thickness import GivenThickness
 from hyperspy_stereo.series.micrographs import by_contrast
 from hyperspy_stereo.series.reading import conditions
 from hyperspy_stereo.series.reading.region import MIN_REGION_PX
-from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi, roi_contains
 
 # Entries of the record that the fit ends.
 OF_GEOMETRY = (
@@ -63,7 +62,7 @@ def refine_region(
         measured = GivenThickness(*record["given_thickness_nm"])
     thickness = None if measured is None else measured.value
 
-    show = checks.wanted(show_progressbar)
+    show = shows_progress(show_progressbar)
     with watch_doubts() as of_fit, stages(by_contrast.STAGES, "Refined", show) as bar:
         detections = detect_area(by_lines.area, device)
         try:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from hyperspy_stereo.files.stated.microscope_tags import MAX_ANGLE_MRAD, read_convergence_angle
 from hyperspy_stereo.lines.series.names import prefix_refusals
+from hyperspy_stereo.runtime.arguments import real_number
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps.settings.tags import MAX_ANGLE_MRAD, read_convergence_angle
+from hyperspy_stereo.scan.calibration import scan_state
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -21,7 +23,7 @@ MIN_CONVERGENCE_MRAD = 2.0  # a narrower beam counts as parallel
 
 def has_energy(signal: Signal2D) -> bool:
     """Return whether a signal states its beam energy; files have 0 for an unknown one."""
-    return bool(signal.metadata.get_item(scan_state.BEAM_ENERGY))
+    return bool(signal.metadata.get_item(BEAM_ENERGY))
 
 
 def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
@@ -35,7 +37,7 @@ def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
     if max(energies.values()) > (1 + ENERGY_TOLERANCE) * min(energies.values()):
         raise ValueError(
             f"The images have different beam energies: {_listed(energies, 'keV')}. A series needs "
-            f'one. Correct a wrong one: s.metadata.set_item("{scan_state.BEAM_ENERGY}", ...).'
+            f'one. Correct a wrong one: s.metadata.set_item("{BEAM_ENERGY}", ...).'
         )
     return next(iter(energies.values()))
 
@@ -51,7 +53,7 @@ def common_convergence_angle(
     if typed is None and not stated:
         return None
     angle = next(iter(stated.values())) if typed is None else typed
-    angle = checks.real_number(angle, "convergence_angle", "mrad")
+    angle = real_number(angle, "convergence_angle", "mrad")
     others = {
         name: of_file
         for name, of_file in stated.items()
@@ -85,7 +87,7 @@ def checked_collection_angle(typed: float | None, convergence_angle: float | Non
     """Return the semi-angle of the detector in mrad; by default that of the probe."""
     if typed is None:
         return convergence_angle
-    angle = checks.real_number(typed, "collection_angle", "mrad")
+    angle = real_number(typed, "collection_angle", "mrad")
     if not 1 <= angle <= MAX_ANGLE_MRAD:
         raise ValueError(
             f"collection_angle={typed!r} was given. Give the outer semi-angle of the bright-field "

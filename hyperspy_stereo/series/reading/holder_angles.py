@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.notes.notes import one_per_image
+from hyperspy_stereo.files.stated.stage_tilts import TILT_TOLERANCE_DEG, read_stage, read_stages
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, read_stage, read_stages
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -14,12 +14,16 @@ from hyperspy_stereo.engines.multiview import preparing
 from hyperspy_stereo.engines.multiview.notes.notes import Notes, list_missing, one_per_image
 from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.files.stated.microscope_tags import read_scan_rotation
 from hyperspy_stereo.image.fingerprint import image_fingerprint
+from hyperspy_stereo.image.inputs.modes import checked_modes
+from hyperspy_stereo.image.inputs.roi import describe_roi
 from hyperspy_stereo.lines.detection.area.valid_area import find_excluded_area
 from hyperspy_stereo.lines.detection.polarity import AUTOMATIC, check_polarity
 from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
+from hyperspy_stereo.runtime.arguments import real_number
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.provenance import sources_of
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY, sources_of
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading import conditions
@@ -45,10 +49,6 @@ from hyperspy_stereo.series.reading.region import (
 )
 from hyperspy_stereo.series.reading.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.series.request import OperatorNotes
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps.settings.modes import checked_modes
-from hyperspy_stereo.signals.steps.settings.roi import describe_roi
-from hyperspy_stereo.signals.steps.settings.tags import read_scan_rotation
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -58,7 +58,6 @@ if TYPE_CHECKING:
 __all__ = ["fingerprint_of", "image_of", "is_image", "read_images"]
 
 MIN_SPECIMEN_FRACTION = 0.1  # of an image
-HOLE_SEARCH_SIDE_PX = 256
 BATCH_IMAGES = 4  # that are in memory at their full size
 UNUSED_PATTERNS = (
     "The patterns are not used, since they are indexed by their holder_angles. The given g are "
@@ -282,7 +281,7 @@ def refuse_missing(
     if not any(map(conditions.has_energy, signals)):
         missing.append(
             "the energy of the electrons in keV: by the column 'energy', by --beam-energy, or by "
-            f's.metadata.set_item("{scan_state.BEAM_ENERGY}", ...)'
+            f's.metadata.set_item("{BEAM_ENERGY}", ...)'
         )
     if missing:
         request = "The files and the acquisition parameters of the images are incomplete. Give"
@@ -297,7 +296,7 @@ def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float 
             f"pattern_rotation={typed!r} was given without patterns. Give them too, or leave it "
             "out: a g_azimuth is a direction in the image."
         )
-    return checks.real_number(typed, "pattern_rotation", "degrees")
+    return real_number(typed, "pattern_rotation", "degrees")
 
 
 def _warn_of_unused_arrows(names: Sequence[str], g_azimuth: Any) -> None:

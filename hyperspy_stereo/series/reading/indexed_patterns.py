@@ -27,19 +27,20 @@ from hyperspy_stereo.engines.multiview.patterns.indexing import (
     update_indexing,
 )
 from hyperspy_stereo.engines.multiview.patterns.recorded import PatternSet
+from hyperspy_stereo.files.stated.stage_tilts import read_number, read_stages
+from hyperspy_stereo.image.inputs.modes import checked_modes
 from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
 from hyperspy_stereo.plotting.style import CellFigure
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
+from hyperspy_stereo.runtime.units import ENERGY_LIMITS_KEV
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook.arguments import read_pattern_arguments
 from hyperspy_stereo.series.reading.pattern_panels import list_panels
 from hyperspy_stereo.series.reading.patterns import name_pattern, open_patterns, read_patterns
 from hyperspy_stereo.series.reading.sheets.notes_files import is_folder, is_table
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
-from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.steps.settings.modes import checked_modes
-from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -317,9 +318,9 @@ def _complete_angles(signals: list[Signal2D | None], typed: Any) -> np.ndarray:
 
 
 def _choose_energy(signals: list[Signal2D | None], typed: float | None) -> float:
-    lowest, highest = scan_state.ENERGY_LIMITS_KEV
+    lowest, highest = ENERGY_LIMITS_KEV
     if typed is not None and not lowest <= typed <= highest:
         raise ValueError(f"beam_energy={typed!r} was given. Give it in keV, such as 200.")
-    stated = [read_number(signal, scan_state.BEAM_ENERGY) for signal in signals]
+    stated = [read_number(signal, BEAM_ENERGY) for signal in signals]
     energies = [typed, *stated, NOMINAL_ENERGY_KEV]
     return next(float(each) for each in energies if each and lowest <= each <= highest)

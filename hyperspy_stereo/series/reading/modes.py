@@ -6,7 +6,13 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
-from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
+from hyperspy_stereo.image.inputs.modes import (
+    CHOICES,
+    expect_dark_lines,
+    has_dark_lines,
+    is_scanned,
+    read_possible_modes,
+)
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
@@ -19,11 +25,6 @@ from hyperspy_stereo.lines.detection.polarity import (
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.signals.steps.settings.modes import (
-    CHOICES,
-    expect_dark_lines,
-    read_possible_modes,
-)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

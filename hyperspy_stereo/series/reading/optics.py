@@ -10,14 +10,13 @@ import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
-from hyperspy_stereo.image.modes import MODES, is_scanned
+from hyperspy_stereo.files.stated import microscope_tags
+from hyperspy_stereo.files.stated.stage_tilts import read_number
+from hyperspy_stereo.image.inputs.modes import MODES, is_scanned, read_possible_modes
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
 from hyperspy_stereo.series.reading.logbook.opening import open_pattern
 from hyperspy_stereo.series.reading.patterns import read_pixel_size
 from hyperspy_stereo.series.reading.pixels import has_pixel_size, image_axes, pixel_size_of
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
-from hyperspy_stereo.signals.steps.settings import tags
-from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
-from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 TEM = "Acquisition_instrument.TEM"
 MAX_SCALE_RATIO = 1.5  # between two magnifications or camera lengths that are surely of one range
@@ -45,14 +44,14 @@ def describe_optics(image: Signal2D, patterns: Any, mode: Any) -> dict[str, Any]
         "illumination": _choose_illumination(image, mode),
         "microscope": image.metadata.get_item(f"{TEM}.microscope"),
         "magnification": _read_positive(image, f"{TEM}.magnification"),
-        "camera": tags.read_camera(image),
+        "camera": microscope_tags.read_camera(image),
         "beam_energy": energy and round(energy),
     }
     if has_pixel_size(image):
         pixel_size = pixel_size_of(image)
         optics["image_scale"] = [pixel_size, pixel_size * image_axes(image)[0].size]
     if (pattern := _open_first(patterns)) is not None:
-        optics["pattern_camera"] = tags.read_camera(pattern)
+        optics["pattern_camera"] = microscope_tags.read_camera(pattern)
         optics["camera_length"] = _read_positive(pattern, f"{TEM}.camera_length")
         if step := read_pixel_size(pattern, energy or NOMINAL_ENERGY_KEV):
             optics["pattern_scale"] = [step, step * image_axes(pattern)[0].size]
@@ -86,7 +85,7 @@ def _choose_illumination(image: Signal2D, mode: Any) -> str | None:
     """Return "TEM" or "STEM" by the tags, by a typed mode, or by the words in title and name."""
     by_words = set(map(name_illumination, read_possible_modes(image)))
     named = by_words.pop() if len(by_words) == 1 else None
-    return tags.read_illumination(image) or name_illumination(mode) or named
+    return microscope_tags.read_illumination(image) or name_illumination(mode) or named
 
 
 def _read_positive(signal: Signal2D, path: str) -> float | None:

@@ -16,13 +16,13 @@ from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.engines.multiview.patterns.recorded import RecordedPattern
 from hyperspy_stereo.engines.multiview.patterns.spots import find_spots
 from hyperspy_stereo.files.pictures import has_channels
+from hyperspy_stereo.files.stated.stage_tilts import read_stages
 from hyperspy_stereo.lines.series.names import prefix_refusals
 from hyperspy_stereo.runtime.cluster import choose_reading_scheduler
 from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.series.reading.logbook.opening import is_stack, open_pattern
 from hyperspy_stereo.series.reading.pixels import image_of, is_image
-from hyperspy_stereo.signals.steps.tilting.stage import read_stages
 
 MIN_SIDE_PX = 48
 FIELD_LIMITS = (3.0, 300.0)  # 1/nm across a pattern; any other calibration is a placeholder

@@ -10,12 +10,13 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo.files.axes import is_reciprocal, pixel_along
 from hyperspy_stereo.image.fingerprint import image_fingerprint
+from hyperspy_stereo.image.inputs.checks import image_array
 from hyperspy_stereo.runtime.cluster import read_locally
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc, fit_disc, visible_rim
 from hyperspy_stereo.scan.projection import project
-from hyperspy_stereo.signals import checks, scan_state
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
@@ -45,7 +46,7 @@ def image_of(signal: Signal2D, detector_radius: float = 1.0) -> np.ndarray:
         return _summed(signal, detector_radius)
     data = np.asarray(read_locally(signal.data))
     grey = _grey(data) if data.dtype.names else data
-    return checks.image_array(grey, "It").astype(np.float32)
+    return image_array(grey, "It").astype(np.float32)
 
 
 def fingerprint_of(signal: Signal2D, detector_radius: float = 1.0) -> str:

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.engines.multiview.preparing import binning_for, fine_binning_for
+from hyperspy_stereo.image.inputs.roi import Grid, describe_roi, roi_contains
 from hyperspy_stereo.lines.detection.scale import MAX_SIDE_PX as MAX_VIEW_SIDE_PX
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import MAX_PIXEL_NM
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.series.reading.pixels import image_axes
-from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi, roi_contains
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -18,12 +18,12 @@ from skimage.transform import rescale
 
 from hyperspy_stereo.engines.multiview.preparing import bin_and_mask, binned
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.files.stated.microscope_tags import NOTED_IMAGE_ROTATION, read_scan_rotation
+from hyperspy_stereo.files.stated.stage_tilts import read_number
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
-from hyperspy_stereo.signals.steps.settings.tags import NOTED_IMAGE_ROTATION, read_scan_rotation
-from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -17,14 +17,16 @@ from hyperspy_stereo.runtime.doubt_records import withdraw_doubts
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
+from hyperspy_stereo.scan.calibration import scan_state
+from hyperspy_stereo.scan.calibration.rollback import Snapshot
+from hyperspy_stereo.scan.indexing.doubts import find_better_lattice
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
+from hyperspy_stereo.scan.indexing.typed_orientation import detector_to_scan, lattice_in_scan
 from hyperspy_stereo.scan.rotation import UNCERTAIN
 from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
-from hyperspy_stereo.signals.steps.rollback import Snapshot
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -178,8 +180,8 @@ def _share_crystal(
         with remarks.of(member.name):
             indexing.accept_solution(member.scan, member.hints, solution, is_right_lattice)
         foil = orienting.calibrated_foil(member.scan, rotation, flip)
-        to_scan = orienting.detector_to_scan(rotation, flip)
-        matrix = orienting.lattice_in_scan(best.matrix @ chosen.symmetry, to_scan)
+        to_scan = detector_to_scan(rotation, flip)
+        matrix = lattice_in_scan(best.matrix @ chosen.symmetry, to_scan)
         if not foils:  # the first has the indices that its hints ask for
             naming = matrix.T @ foil.matrix
         foils.append(_renamed(foil, matrix @ naming, member.hints))
@@ -191,7 +193,7 @@ def _is_right_lattice(members: Sequence[Member]) -> bool:
     if sum(member.solution.is_decisive for member in members) >= MIN_DECISIVE_PATTERNS:
         return True
     worst = min(members, key=lambda member: member.solution.explained)
-    return indexing.find_better_lattice(worst.scan, worst.solution) is None
+    return find_better_lattice(worst.solution, scan_state.beam_energy(worst.scan)) is None
 
 
 def _renamed(foil: FoilOrientation, matrix: np.ndarray, hints: Hints) -> FoilOrientation:

@@ -11,14 +11,14 @@ import numpy as np
 
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG
 from hyperspy_stereo.crystal.strong_reflections import is_faint
+from hyperspy_stereo.files.stated.stage_tilts import angle_between
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration.rollback import Snapshot
 from hyperspy_stereo.scan.indexing.hints import MAX_OFF_BAND_DEG, band_reflection
 from hyperspy_stereo.scan.indexing.in_grain import Grain, index_as_one_grain
 from hyperspy_stereo.series.reading.holder_angles import complete_holder_angles
 from hyperspy_stereo.series.scans.calibrating import Member
-from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.signals.steps.tilting.stage import angle_between
 
 
 def read_holder_tilts(scans: Sequence[Any], names: Sequence[str], typed: Any) -> np.ndarray:

@@ -21,15 +21,16 @@ from hyperspy_stereo.runtime.progress import Stages, stages
 from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.scan.calibration import scan_state
+from hyperspy_stereo.scan.calibration.rollback import Snapshot, restore_on_failure
+from hyperspy_stereo.scan.indexing.doubts import check_solution
+from hyperspy_stereo.scan.indexing.hints import checked_hints
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.request import OperatorNotes, Options, name_image_arguments
 from hyperspy_stereo.series.scans import calibrating, common_indexing, joining, tracing
 from hyperspy_stereo.series.scans.scan_steps import Step, resumable, run_in_turn, run_side_by_side
 from hyperspy_stereo.series.scans.tracing import Tracer
-from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import refining
-from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
-from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.scan.indexing.hints import Hints

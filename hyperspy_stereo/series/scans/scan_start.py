@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.checks.band_alignment import align_with_band
 from hyperspy_stereo.engines.refinement.lines import Line
 from hyperspy_stereo.engines.refinement.model import Model
 from hyperspy_stereo.engines.refinement.moves.foil_fit import with_centred_band
@@ -19,7 +20,7 @@ from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
 from hyperspy_stereo.lines.record.void_depths import has_void_depths
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.steps import band_views, light_field, refining
 from hyperspy_stereo.signals.steps.reading import ScanReading
 
@@ -66,7 +67,7 @@ def trace_scan(
     cores = replace(cores, depths=cores.depths - zero_depth)
     views = band_views.read_band_views(scan, foil, band, cores, step, zero_depth)
     rotation_sigma = scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0
-    foil = band_views.align_with_band(foil, views, rotation_sigma)
+    foil = align_with_band(foil, views, rotation_sigma)
     vectors = Vectors(foil, Row.of_foil(foil, scan_state.beam_energy(scan)))
     traced = _lines_in_model(lines, step, zero_depth)
     if has_void_depths(lines):  # the fit needs to know which of them are the better ones

@@ -15,13 +15,13 @@ from dask.callbacks import Callback
 
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.text import crystal_text
+from hyperspy_stereo.files.lazy_sources import file_stamps
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts
 from hyperspy_stereo.runtime.progress import Stages, stages, watched_by
-from hyperspy_stereo.runtime.threads import counted_as, shared_threads, thread_count
-from hyperspy_stereo.scan.source_files import file_stamps
+from hyperspy_stereo.runtime.threads import shared_threads, thread_count
+from hyperspy_stereo.scan.calibration.rollback import Snapshot
 from hyperspy_stereo.series.remarks import Remarks
-from hyperspy_stereo.signals.steps.rollback import Snapshot
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -109,8 +109,7 @@ def run_side_by_side(steps: Sequence[Step], job: Stages, remarks: Remarks) -> li
             fractions[number] = max(fraction, fractions[number])
             job.advance(fractions.mean())
 
-        with counted_as(is_busy=True):
-            finished = Context().run(steps[number].run, watch)
+        finished = Context().run(steps[number].run, watch)
         watch(1.0)
         return finished
 

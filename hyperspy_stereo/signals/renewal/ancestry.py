@@ -8,11 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.files.lazy_sources import file_stamps, is_in_memory
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.scan.source_files import file_stamps, is_in_memory
-from hyperspy_stereo.signals import scan_state
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 ROTATION = "scan rotation"
 CALIBRATIONS = {
     "convergence angle": CONVERGENCE_ANGLE,
-    "beam energy": scan_state.BEAM_ENERGY,
+    "beam energy": BEAM_ENERGY,
     "disc": "Stereo.Disc.radius",
     "centre of the disc": "Stereo.Disc.centre",
     "Kikuchi band": "Stereo.kikuchi_azimuth",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.files.lazy_sources import file_stamps
 from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_in, doubts_of
 from hyperspy_stereo.runtime.doubts import (
     Doubt,
@@ -16,7 +17,10 @@ from hyperspy_stereo.runtime.doubts import (
     report_doubts,
     watch_doubts,
 )
+from hyperspy_stereo.runtime.progress import follow_dask
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration import scan_basis, scan_state
+from hyperspy_stereo.scan.calibration.scan_basis import Basis
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
@@ -24,10 +28,6 @@ from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.cleaning.scan_faults import MIN_SIDE
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.fringes.finding import warn_of_fringes
-from hyperspy_stereo.scan.source_files import file_stamps
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.steps import calibrating
 
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ def _renew(
     old = scan_state.clean_scan(signal)
     changed = scan_basis.changes(signal, checksum)
     if scan_basis.is_derived(signal) and Basis.COUNTS not in changed and signal.data.ndim == 4:
-        with checks.progress(show_progressbar):
+        with follow_dask(show_progressbar):
             changed |= _differences_in_sample(signal, old)
     needs_pattern = replaces_crystal and signal.metadata.has_item(scan_basis.IS_CROPPED)
     if needs_pattern or scan_basis.outdated(signal, "calibrate_disc", changed):
@@ -100,7 +100,7 @@ def _measure_disc(
     bad = scan_state.dead_pixels(signal)
     settings = old.descan is not None, old.cleaning.enabled, scan_state.stated_step_nm(signal)
     try:
-        with watch_doubts() as of_cleaning, checks.progress(show_progressbar):
+        with watch_doubts() as of_cleaning, follow_dask(show_progressbar):
             new = clean_scan(signal.data, None, bad, *settings)
     except ValueError as refusal:
         if has_other_counts:

@@ -1,1 +1,1 @@
-"""What the signals return that is no signal itself."""
+"""The results that reach up to the engines and the plots."""

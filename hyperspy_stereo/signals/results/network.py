@@ -165,7 +165,7 @@ class DislocationNetwork(LineSet):
         --------
         >>> network.with_min_probability(0.9).slip_table()  # doctest: +SKIP
         """
-        from hyperspy_stereo.signals.results.threshold import with_min_probability
+        from hyperspy_stereo.engines.joint_fit.result.threshold import with_min_probability
 
         return with_min_probability(self, min_probability)
 

@@ -12,15 +12,15 @@ import numpy as np
 
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.geometry.polyline import point_lengths
-from hyperspy_stereo.runtime.code_pages import printable
-from hyperspy_stereo.runtime.summaries import format_with_error, html_card
+from hyperspy_stereo.runtime.markup import html_card
+from hyperspy_stereo.runtime.summaries import format_with_error, printable
 from hyperspy_stereo.runtime.units import METRES, MICROMETRE
 
 if TYPE_CHECKING:
     import pandas as pd
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.plotting.annotated.counted_lines import Picture
+    from hyperspy_stereo.lines.projected.picture import Picture
 
 #: Mean length of lines of random direction over that of their projection (J. E. Bailey and
 #: P. B. Hirsch, Phil. Mag. 5 (1960) 485).
@@ -39,7 +39,7 @@ class _WithOwnResult(staticmethod):
 
         @wraps(self.__func__)
         def call(results: Iterable[ProjectedLines]) -> Any:
-            from hyperspy_stereo.signals.results.pooled_densities import add_result
+            from hyperspy_stereo.lines.projected.pooling import add_result
 
             return self.__func__(add_result(result, list(results)))
 
@@ -201,7 +201,7 @@ class ProjectedLines:
         UserWarning
             If `results` contain parts of this one, which is then left out.
         """
-        from hyperspy_stereo.signals.results.pooled_densities import pool_densities
+        from hyperspy_stereo.lines.projected.pooling import pool_densities
 
         return pool_densities(list(results))
 
@@ -229,7 +229,7 @@ class ProjectedLines:
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
         """Save all of the result as ``.npz``, or its figures and its table as ``.csv``."""
-        from hyperspy_stereo.signals.results.projected_files import write_archive, write_table
+        from hyperspy_stereo.lines.projected.files import write_archive, write_table
 
         path, suffix = path_to_write(path, (".npz", ".csv"), overwrite)
         return write_archive(self, path) if suffix == ".npz" else write_table(self, path)
@@ -237,7 +237,7 @@ class ProjectedLines:
     @classmethod
     def load(cls, path: str | Path) -> ProjectedLines:
         """Return the result in a ``.npz`` file; ``hyperspy_stereo.load`` does the same."""
-        from hyperspy_stereo.signals.results.projected_files import read_archive
+        from hyperspy_stereo.lines.projected.files import read_archive
 
         return cls(**read_archive(path))
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
-from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.checks.band_alignment import MAX_USABLE_ERROR_DEG
 from hyperspy_stereo.engines.refinement.views import (
     BandViews,
     band_masks,
@@ -19,10 +19,12 @@ from hyperspy_stereo.engines.refinement.views import (
 )
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.progress import follow_dask
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.detectors import incidence_of
+from hyperspy_stereo.scan.light_field import cleaned_views
 from hyperspy_stereo.scan.rectified import rectify_many
-from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
 
 if TYPE_CHECKING:
@@ -32,8 +34,6 @@ if TYPE_CHECKING:
 
 MIN_ROWS = 3
 DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
-AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
-MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
 
 
 class BandOfG(NamedTuple):
@@ -78,10 +78,10 @@ def read_band_views(
         )
 
     is_used = masks.any(axis=(2, 3))
-    with checks.progress(False):
+    with follow_dask(False):
         sums = np.asarray(frames.views(masks[is_used]))
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
-    sums = projecting.cleaned_views(sums, scan_state.cleaning(scan))
+    sums = cleaned_views(sums, scan_state.cleaning(scan))
     displacement = projecting.displacement_by_following(scan, frames, rotation, flip)
     counts[is_used] = sums if displacement is None else rectify_many(sums, 0.0, displacement)
 
@@ -108,34 +108,6 @@ def read_band_views(
         spherical=cores.cores.spherical * cores.voxel_size / aperture**3,
         is_slab=cores.is_slab(positions).reshape(shape),
     )
-
-
-def align_with_band(
-    foil: FoilOrientation, views: BandViews, rotation_sigma: float
-) -> FoilOrientation:
-    """Return the orientation with the azimuth and the tilt of g that the Kikuchi band measures."""
-    g = foil.g_vector()
-    across = views.normal[1] * g[0] - views.normal[0] * g[1]
-    error = float(np.degrees(np.arctan2(across, views.normal @ g[:2])))
-    fact = (
-        f"The azimuth of g is given as {foil.azimuth:.0f}°, and the Kikuchi band has it at "
-        f"{foil.azimuth + error:.0f}° or {(foil.azimuth + error + 180) % 360:.0f}°."
-    )
-    if abs(error) > MAX_USABLE_ERROR_DEG:
-        raise ValueError(
-            f"{fact} Give the direction of g in the scan, from x (right) towards y (down): it "
-            "decides the sign of every Burgers vector."
-        )
-    trust = AZIMUTH_SIGMA_DEG**2 / (AZIMUTH_SIGMA_DEG**2 + rotation_sigma**2)
-    if abs(error) > MAX_AZIMUTH_ERROR_DEG:
-        message = f"{fact} The first of these is used; check it, and the scan rotation."
-        report_doubt(message, CalibrationWarning)
-        trust = 1.0
-    foil = rotated_foil(foil, Rotation.from_euler("z", trust * error, degrees=True).as_matrix())
-    # The middle of the band lies in the lattice planes.
-    g = foil.g_vector() / np.linalg.norm(g)
-    excess = g[2] + float(views.slope @ views.normal)
-    return rotated_foil(foil, Rotation.from_rotvec(excess * np.cross([0, 0, 1], g)).as_matrix())
 
 
 def _scan_rotation(

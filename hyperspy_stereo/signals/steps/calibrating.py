@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.engines.light_field.rotation_choice import Rotation, settle_rotation
+from hyperspy_stereo.runtime.arguments import real_number
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import (
     Doubt,
@@ -16,23 +18,23 @@ from hyperspy_stereo.runtime.doubts import (
     report_doubts,
     watch_doubts,
 )
+from hyperspy_stereo.runtime.progress import follow_dask
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
+from hyperspy_stereo.scan.calibration import scan_basis, scan_state
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.signals.steps.rotation_by_lines import Rotation, read_lines, settle_rotation
+from hyperspy_stereo.signals.steps.rotation_by_lines import read_lines
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.engines.light_field.rotation import LineEvidence
-    from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
+    from hyperspy_stereo.scan.indexing.lattice import MeasuredLattice
 
 Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's centre in px
 
@@ -84,7 +86,7 @@ def warn_of_angle(signal: Signal2D) -> None:
 def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float, dict]:
     """Find the Kikuchi line in the data: its azimuth, and the band around it."""
     frames = scan_state.disc_frames(signal)
-    with checks.progress(show_progressbar):
+    with follow_dask(show_progressbar):
         patterns, descan = frames.part()
         uniform = local_band(read_cells(frames), frames.disc, frames.dead).pattern
     pattern = frames.pattern if uniform is None else uniform
@@ -112,7 +114,7 @@ def in_round_disc(signal: Signal2D, azimuth: float) -> float:
 def locate_band(signal: Signal2D) -> None:
     """Write where the calibrated band lies at each position, unless the mean pattern says that."""
     frames, (azimuth, _) = scan_state.disc_frames(signal), line_of_detectors(signal, "auto", False)
-    with checks.progress(False):
+    with follow_dask(False):
         local = local_band(read_cells(frames), frames.disc, frames.dead, azimuth)
     scan_state.write(signal, kikuchi_centres=None, kikuchi_correction=None)
     band = None
@@ -124,9 +126,7 @@ def locate_band(signal: Signal2D) -> None:
         edges = [binning * edge for edge in band.edges]
         scan_state.write(signal, kikuchi_centres=centres, kikuchi_edges=edges)
     if signal.metadata.has_item(scan_state.CRYSTAL):
-        from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-
-        correct_band(signal, MeasuredLattice.of_scan(signal))
+        correct_band(signal, scan_state.read_lattice(signal))
 
 
 def correct_band(signal: Signal2D, lattice: MeasuredLattice | None) -> None:
@@ -205,7 +205,7 @@ def line_of_detectors(
 ) -> Line:
     """Return the line that detectors lie along: as given, as calibrated, or found now."""
     if not isinstance(direction, str):
-        return checks.real_number(direction, "direction", "degrees") % 180.0, 0.0
+        return real_number(direction, "direction", "degrees") % 180.0, 0.0
     if direction != "auto":
         raise ValueError(f'direction must be "auto" or an azimuth in degrees, got {direction!r}.')
     azimuth = signal.metadata.get_item("Stereo.kikuchi_azimuth")
@@ -236,7 +236,7 @@ def clear_slit(signal: Signal2D, line: Line, show_progressbar: bool | None) -> S
         along, across = (float(axis) for axis in stereo.kikuchi_slit_axes)
         return Slit(float(stereo.kikuchi_slit_offset), (along, across))
     frames = scan_state.disc_frames(signal)
-    with checks.progress(show_progressbar):
+    with follow_dask(show_progressbar):
         patterns, descan = frames.part()
     binning = frames.reader.binning
     slit = clearest_slit(patterns, frames.disc, line[0], line[1] / binning, descan, frames.dead)
@@ -308,7 +308,7 @@ def _rotation_along(
 ) -> tuple[RotationFit, bool | None]:
     """Measure the rotation along a Kikuchi line or in the whole disc, and the flip if it shows."""
     frames = scan_state.disc_frames(signal)
-    with checks.progress(show_progressbar):
+    with follow_dask(show_progressbar):
         patterns, descan = frames.part()
     settings: dict[str, Any] = {
         "descan": descan,

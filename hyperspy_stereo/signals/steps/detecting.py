@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import fields, replace
 from functools import partial
-from pathlib import Path
 from typing import Any
 
+import dask
 import numpy as np
 from hyperspy.signals import Signal2D
 
-from hyperspy_stereo.image.burnt_in import partners, picture_rows
-from hyperspy_stereo.image.limits import LARGE_PIXELS
+from hyperspy_stereo.image.inputs.checks import image_array, warn_if_constant
+from hyperspy_stereo.image.inputs.modes import checked_modes, expect_dark_lines, read_possible_modes
+from hyperspy_stereo.image.inputs.roi import describe_roi, mask_of_roi
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
-from hyperspy_stereo.lines.detection.causes import Cause, to_removed
-from hyperspy_stereo.lines.detection.detector import check_artefacts, detector_info
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
+from hyperspy_stereo.lines.detection.causes import to_removed
+from hyperspy_stereo.lines.detection.detector import check_artefacts
+from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import (
-    Decisions,
     ImageLines,
     Known,
     UNetSettings,
@@ -26,26 +26,27 @@ from hyperspy_stereo.lines.detection.finding import (
     find_ridge_lines,
 )
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
-from hyperspy_stereo.runtime import cluster
-from hyperspy_stereo.runtime.threads import shared_threads
-from hyperspy_stereo.scan.groups import ViewGroups, view_groups
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.checks import progress
-from hyperspy_stereo.signals.renewal import ancestry
-from hyperspy_stereo.signals.steps.lines.decisions import (
+from hyperspy_stereo.lines.detection.stacks.stack_lines import (
+    PROGRESS_DELAY_SECONDS,
+    Detect,
+    describe_weights,
+    detect_lazily,
+    detect_now,
+    summarise_decisions,
+    to_arrays,
+    warn_of_results,
+)
+from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
     read_decisions,
     stack_decisions,
     write_decisions,
 )
-from hyperspy_stereo.signals.steps.lines.line_warnings import rows_without_strips, warn_of_lines
-from hyperspy_stereo.signals.steps.settings.modes import (
-    checked_modes,
-    expect_dark_lines,
-    read_possible_modes,
-)
-from hyperspy_stereo.signals.steps.settings.roi import describe_roi, mask_of_roi
-from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
-from hyperspy_stereo.weights.weight_files import ADAPTED, ENCODER
+from hyperspy_stereo.runtime.arguments import method_options
+from hyperspy_stereo.runtime.progress import follow_dask
+from hyperspy_stereo.runtime.view_entries import APERTURES, RECORDED
+from hyperspy_stereo.scan.groups import ViewGroups, view_groups
+from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {
@@ -65,30 +66,24 @@ OPTIONS = {
     ),
     "ridge": ("holes", "polarity", "roi", "sensitivity", "sigmas"),
 }
-SHORT = 2.0  # s, below which no progress is shown
-# Views: half of the time goes into work that takes one thread only.
-AT_ONCE = 2
 #: Share of their noise that cleaned views keep for the detector: it hides the mottle that is left,
 #: in which faint lines could be seen.
 KEPT_NOISE = 0.1
 # The maps that travel with a map of lines.
 ATTACHED = ("images", "boundary", "removed", "causes")
 
-# Takes a view, and another with the same lettering.
-Detect = Callable[[np.ndarray, np.ndarray], ImageLines]
-
 
 def detected(
     pair: ViewStack, method: str, settings: dict, show_progressbar: bool | None = None
 ) -> ViewStack:
     """Run a detector on each view and return a DislocationMap."""
-    _checks.method_options(method, settings, OPTIONS, "detect_dislocations")
+    method_options(method, settings, OPTIONS, "detect_dislocations")
     if method == "unet" and settings.get("weights") is None and _is_of_one_exposure(pair):
         settings = settings | {"weights": PLAIN}  # which was trained on such views
     views = pair._views_array()
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
-    _checks.image_array(views[0], "a view")
+    image_array(views[0], "a view")
     detect, record = _plan_detection(pair, method, settings)
 
     groups = dense_groups(pair)
@@ -96,13 +91,15 @@ def detected(
         views = groups.means(views)
         record["seen_from"] = groups.means(pair.incidence)[groups.nearest]
     if pair._lazy:
-        arrays = _detect_lazily(detect, views, compares=bears_text(pair))
+        arrays = detect_lazily(detect, views, compares=bears_text(pair))
     else:
-        results = _detect_now(detect, views, show_progressbar)
-        _warn(views, results, record, groups)
+        results = detect_now(detect, views, show_progressbar)
+        warn_of_results(views, results, record, groups)
         if method == "unet":
-            record |= _summarise(results, _polarity_of(pair, settings), settings.get("weights"))
-        arrays = [np.stack(each) for each in zip(*map(_to_arrays, results), strict=True)]
+            record |= summarise_decisions(
+                results, _polarity_of(pair, settings), settings.get("weights")
+            )
+        arrays = [np.stack(each) for each in zip(*map(to_arrays, results), strict=True)]
     line, boundary, causes, decisions = (
         each if groups is None else each[groups.nearest] for each in arrays
     )
@@ -128,7 +125,7 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
     load_model = partial(check_artefacts, record.pop("artefacts", None), settings.get("device"))
     if method == "unet":
         load_model()
-        path, of_weights = _describe_weights(settings.get("weights"))
+        path, of_weights = describe_weights(settings.get("weights"))
         record |= of_weights
         known = replace(
             known,
@@ -148,7 +145,7 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
     is_lazy = pair._lazy
 
     def detect(image: np.ndarray, other: np.ndarray) -> ImageLines:
-        _checks.warn_if_constant(image)
+        warn_if_constant(image)
         if is_lazy:  # a worker of a cluster has not seen the folder
             load_model()
         return find(image, replace(known, other=other), options)
@@ -166,71 +163,6 @@ def _expect_dark_lines(views: ViewStack, typed_mode: Any) -> bool | None:
     """Return whether the typed mode, or else the file's, has dark lines; None if it is unknown."""
     (mode,) = checked_modes(typed_mode, 1)
     return expect_dark_lines([mode] if mode else read_possible_modes(views))
-
-
-def _describe_weights(weights: Any) -> tuple[Path, dict[str, Any]]:
-    """Return the file of some weights, and what to record of them."""
-    # Weights that cannot be used are refused here and not in some worker later; the worker gets
-    # where they lie, and reads them once.
-    path, info = detector_info(weights)
-    identity = {key: info[key] for key in ("name", "version", "sha256")}
-    if Path(weights_name(weights)).suffix:
-        identity["file"] = str(path)
-    if ENCODER in info:
-        identity[ENCODER] = info[ENCODER]
-    strict, permissive = thresholds(info)
-    return path, {"weights": identity, "threshold": strict, "candidate_threshold": permissive}
-
-
-def _summarise(results: list[ImageLines], polarity: str, weights: Any) -> dict[str, Any]:
-    """Return the entries `found_polarity` and `likeness`, where they were measured."""
-    entries: dict[str, Any] = {}
-    decisions = [result.decisions for result in results]
-    if polarity == AUTOMATIC:
-        entries["found_polarity"] = [DARK if each.has_dark_lines else BRIGHT for each in decisions]
-    if ADAPTED in detector_info(weights)[1]:
-        entries["likeness"] = [each.likeness for each in decisions]
-    return entries
-
-
-def _detect_now(
-    detect: Detect, views: np.ndarray, show_progressbar: bool | None
-) -> list[ImageLines]:
-    import dask
-
-    others = partners(len(views))
-    tasks = [dask.delayed(detect)(view, views[n]) for view, n in zip(views, others, strict=True)]
-    workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
-    # A thread has a heap of its own, whose freed memory the later steps cannot use.
-    scheduler = "threads" if workers > 1 else "synchronous"
-    with progress(show_progressbar, SHORT), shared_threads(workers):
-        return list(dask.compute(*tasks, scheduler=scheduler, num_workers=workers))
-
-
-def _detect_lazily(detect: Detect, views: Any, compares: bool) -> list[Any]:
-    """Return the `_to_arrays` of all views (V, H, W), with one task for each view."""
-    import dask.array as da
-
-    whole = da.asarray(views).rechunk({0: 1, 1: -1, 2: -1})
-    others = whole[partners(len(whole))].rechunk(whole.chunks) if compares else whole
-
-    def detect_block(block: np.ndarray, other: np.ndarray) -> tuple[np.ndarray, ...]:
-        return tuple(each[None] for each in _to_arrays(detect(block[0], other[0])))
-
-    return list(
-        da.apply_gufunc(
-            detect_block,
-            "(y,x),(y,x)->(y,x),(y,x),(y,x),(n)",
-            whole,
-            others,
-            output_dtypes=(np.float32, np.float32, np.uint8, float),
-            output_sizes={"n": len(Decisions._fields)},
-        )
-    )
-
-
-def _to_arrays(lines: ImageLines) -> tuple[np.ndarray, ...]:
-    return lines.line, lines.boundary, lines.causes, np.array(lines.decisions, float)
 
 
 def bears_text(views: ViewStack) -> bool:
@@ -261,8 +193,8 @@ def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStac
     signals = [maps.metadata.get_item(f"Stereo.Detection.{name}") for name in names]
     decisions = stack_decisions(maps)
     arrays = [maps.data, *(signal.data for signal in signals)]
-    with progress(show_progressbar, SHORT):
-        data, *others = cluster.computed(*arrays, *([] if decisions is None else [decisions]))
+    with follow_dask(show_progressbar, PROGRESS_DELAY_SECONDS):
+        data, *others = dask.compute(*arrays, *([] if decisions is None else [decisions]))
     computed = maps._deepcopy_with_new_data(data)
     computed._lazy = False
     computed._assign_subclass()
@@ -289,24 +221,7 @@ def warn_of_views(maps: ViewStack) -> None:
         if (decisions := read_decisions(maps, n)) is not None
     ]
     if results:
-        _warn(images, results, record, groups)
-
-
-def _warn(
-    views: np.ndarray, results: list[ImageLines], record: dict[str, Any], groups: ViewGroups | None
-) -> None:
-    """Warn of data strips, and of views whose lines should not be trusted."""
-    kept_rows = [picture_rows(result.causes == Cause.DRAWING) for result in results]
-    if any(rows.stop - rows.start < views.shape[1] for rows in kept_rows):
-        rows_without_strips(views)
-    if record["method"] != "unet":  # the limits are those of calibrated probabilities
-        return
-    numbered = dict(enumerate(results))
-    if groups is not None:  # the outer two stand for all, each under the number of its first view
-        views = views[:2]
-        numbered = {int((groups.nearest == n).argmax()): results[n] for n in range(2)}
-    of_mode = record.get("polarity_of_mode")
-    warn_of_lines(views, numbered, ENCODER in record["weights"], of_mode and of_mode == DARK)
+        warn_of_results(images, results, record, groups)
 
 
 def as_map(pair: ViewStack, line, boundary, detection: dict, causes=None) -> ViewStack:

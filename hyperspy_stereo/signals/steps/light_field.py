@@ -9,44 +9,46 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from scipy import ndimage
 
-from hyperspy_stereo.engines.light_field.cores import (
-    FAULT,
-    MIN_FAULT_PROBABILITY,
-    OTHER_GRAIN,
-    VACUUM,
-    CoreVolume,
-    is_usable,
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.focal_stack import rules
+from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
+from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
+from hyperspy_stereo.engines.light_field.record.kept_images import make_source_images
+from hyperspy_stereo.engines.light_field.record.quality import Quality
+from hyperspy_stereo.engines.light_field.record.traced_record import (
+    describe_traced,
+    judge_traced,
+    warn_if_unlike_training,
 )
-from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
-from hyperspy_stereo.image.sampling import shifted_linearly
+from hyperspy_stereo.files.axes import grid_of
+from hyperspy_stereo.geometry.affine import as_affine
+from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.image.inputs.checks import finite_image
 from hyperspy_stereo.lines.record import source_images
-from hyperspy_stereo.lines.record.field_map import FieldMap
-from hyperspy_stereo.lines.record.source_images import SourceImages, half_disc_views
-from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.lines.record.source_images import SourceImages
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.progress import follow_dask, shows_progress
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
-from hyperspy_stereo.scan.light_field import LAYOUT
-from hyperspy_stereo.scan.refocusing.lens import Lens
-from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.scan_state import (
+from hyperspy_stereo.scan.calibration.scan_state import (
     CONVERGENCE_ANGLE,
     disc_frames,
     plausible_voltage,
     write,
 )
+from hyperspy_stereo.scan.light_field import LAYOUT
+from hyperspy_stereo.scan.refocusing.lens import Lens
+from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
-from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_traced_flat
-from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.engines.light_field.segments.focusing import Segments
     from hyperspy_stereo.engines.light_field.views import Views
-    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 # The first had no number, 2 no spots, regions or calibration, and 3 nothing of segments.
@@ -55,9 +57,7 @@ BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 ATTACHED_IMAGES = "Stereo.Detection.images"
 ROTATION_SIGMA = "Stereo.scan_rotation_sigma"
 THRESHOLD = 0.5
-MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
 MIN_SCAN_PX = 16
-MIN_ELECTRONS = 1000.0  # per position, in the disc
 
 
 def detect_cores(
@@ -91,10 +91,10 @@ def detect_cores(
             CalibrationWarning,
         )
     warn_if_denoised(views, "the lines will seem more certain than they are")
-    with checks.progress(show_progressbar):
+    with follow_dask(show_progressbar):
         counts = np.asarray(views._recorded()).reshape(-1, *shape)
     for view in counts:
-        checks.finite_image(view, "a view")
+        finite_image(view, "a view")
     detector, inside = views.metadata.Stereo.Detector, views._inside_scan()
     arrays = Views(
         counts,
@@ -114,11 +114,11 @@ def read_cores(
     scan: Signal2D | None = None,
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Return what `detect_cores` does, for the `arrays` of a light field or of segments."""
+    from hyperspy_stereo.engines.light_field import core_networks
     from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
     from hyperspy_stereo.engines.light_field.features import Optics
     from hyperspy_stereo.engines.light_field.views import choose_binning
     from hyperspy_stereo.neural.device import device_for_volumes
-    from hyperspy_stereo.signals.steps import core_networks
 
     device = device_for_volumes(settings.get("device"))
     weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
@@ -129,7 +129,7 @@ def read_cores(
     angle, band_width = (views.metadata.get_item(name) for name in (CONVERGENCE_ANGLE, BAND_WIDTH))
     optics = Optics(step_nm, float(angle), voltage=plausible_voltage(views), band_width=band_width)
     binning = choose_binning(step_nm, shape)
-    show = checks.wanted(show_progressbar)
+    show = shows_progress(show_progressbar)
     calibration_text = json.dumps(info["calibration"]) if "calibration" in info else ""
     stretch = calibration_from_text(calibration_text).stretch
     find = partial(core_networks.find_cores, arrays, network, optics, binning, show, stretch)
@@ -144,7 +144,7 @@ def read_cores(
             "python -m benchmarks scans calibrate FILE.",
             CalibrationWarning,
         )
-    _warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
+    warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
     identity = {key: info[key] for key in ("name", "version", "sha256")}
     record = {"method": LAYOUT, "weights": identity, "threshold": THRESHOLD}
     if Path(weights).suffix:
@@ -161,7 +161,7 @@ def read_cores(
 
 def views_in_memory(scan: Signal2D, direction: str | float, rotation: float | None) -> ViewStack:
     """Return the light field of a scan, whose disc is kept for the steps that follow."""
-    with checks.progress(False):
+    with follow_dask(False):
         disc_frames(scan).keep_in_memory()
     views = projecting.light_field_views(scan, direction, rotation, False)
     return in_memory(views, False) if views._lazy else views
@@ -185,7 +185,7 @@ def detected_map(
 
 def stored_volume(maps: ViewStack, node: str) -> CoreVolume:
     """Return the whole volume that a map keeps in a node of its metadata."""
-    from hyperspy_stereo.signals.steps.core_networks import stored_cores
+    from hyperspy_stereo.engines.light_field.core_networks import stored_cores
 
     stored = maps.metadata.get_item(node).as_dictionary()
     del stored["transform"], stored["grid"]
@@ -215,63 +215,32 @@ def traced_network(
     Also return what to record: the limits by which a line was kept, and the estimated scores.
     The lines keep the images `source`, or else those of the views.
     """
-    from hyperspy_stereo.engines.light_field.findings import findings_of, warnings_for
-    from hyperspy_stereo.engines.light_field.quality import (
-        allow_for_rotation,
-        causes_of_poor_result,
-    )
     from hyperspy_stereo.engines.light_field.reconstruction import MIN_LENGTH_PX
-    from hyperspy_stereo.signals.steps import core_networks
+    from hyperspy_stereo.engines.light_field.record.quality import allow_for_rotation
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     if min_length is None:
         min_length = MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
-    network, quality, record = core_networks.trace_lines(
+    network, quality, record = _trace_lines(
         cores, views.view_geometry, angle, min_confidence, min_length
     )
     has_images = not views.metadata.has_item(CORES) or views.metadata.has_item(ATTACHED_IMAGES)
     if source is None and has_images:
         source = keep_images(views, cores, network.points / network.pixel_size)
     network.source_images = source
-    if cores.regions is not None:
-        _describe_field(network, cores, angle)
-    if findings := findings_of(cores, float(views.metadata.get_item(BENDING, default=0.0))):
-        record["findings"] = findings
-    for message in warnings_for(findings):
-        report_doubt(message, ImageQualityWarning)
-    if quality is None:
-        if cores.n_segments:
-            report_doubt(
-                f"No lines were found in the images of these {cores.n_segments} detectors, which "
-                "miss faint ones. If there should be some, check the direction of the Kikuchi "
-                "band, raise the dose, or use all views of a 4D scan.",
-                ImageQualityWarning,
-            )
-        return network, record
-    quality = allow_for_rotation(quality, views.metadata.get_item(ROTATION_SIGMA) or 0.0)
-    thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
-    record |= {
-        "thickness": thickness,
-        "thickness_error": cores.thickness_error * thickness,
-        "length_error": cores.calibration.length_error,
-    }
-    record |= quality.to_record()
-    causes = causes_of_poor_result(cores, quality)
-    # Segments seldom reach what is asked of a whole scan.
-    if quality.is_poor and not cores.n_segments:
-        report_doubt(
-            f"Much of the visible length may be missing, or at a wrong depth. {' '.join(causes)}",
-            ImageQualityWarning,
-            DoubtCode.POORLY_TRACED,
+    known = views.metadata.get_item
+    record |= describe_traced(network, cores, angle, known(BENDING, default=0.0))
+    if quality is not None:
+        quality = allow_for_rotation(quality, known(ROTATION_SIGMA) or 0.0)
+        record |= judge_traced(
+            network, cores, angle, quality, has_scan=known("Stereo.Detector") is not None
         )
-    warn_if_traced_flat(views, quality.recall, cores.n_segments, causes)
-    if cores.is_mirrored:
+    elif cores.n_segments:
         report_doubt(
-            "The depths may be mirrored: by their contrast, the lines nearest to the source "
-            "lie at the exit surface. Reconstruct with the other defocus_sign, or rotate by "
-            "180° more.",
-            CalibrationWarning,
-            DoubtCode.DEPTHS_MIRRORED,
+            f"No lines were found in the images of these {cores.n_segments} detectors, which "
+            "miss faint ones. If there should be some, check the direction of the Kikuchi "
+            "band, raise the dose, or use all views of a 4D scan.",
+            ImageQualityWarning,
         )
     return network, record
 
@@ -309,60 +278,16 @@ def keep_images(
     is_map = views.metadata.has_item(CORES)
     counts = views._attached("images", "detect_dislocations") if is_map else views._recorded()
     shape = views.axes_manager.signal_shape[::-1]
-    depth = np.median(points[:, 2]) if len(points) else 0.0
     counts = np.asarray(counts).reshape(-1, *shape)
-    if cores.spherical:
-        shifts = Lens(spherical=cores.binning * cores.spherical).shifts(in_disc_radii(views))
-        pairs = zip(counts.astype(np.float32), shifts, strict=True)
-        counts = np.array([shifted_linearly(view, shift) for view, shift in pairs])
-    if sides is None:
-        images, incidence = half_disc_views(counts, views.incidence, float(depth))
-    else:
-        images, incidence = sides.data, sides.incidence
-    lines = cores.projections(np.tan(incidence / 1000) / np.tan(angle / 1000), shape)
-    inside = views._inside_scan()
-    source = SourceImages.of_views(images, lines, None, incidence, inside)
-
-    slopes = np.tan(views.incidence / 1000)
     grid = np.asarray(views.metadata.get_item(GRID, default=()))
     rows = grid[:, 0] if len(grid) == len(counts) else np.arange(len(counts))
-    chosen = source_images.views_with_dark_lines(counts, slopes, rows, points)
-    sharp = source_images.refocused_image(counts[chosen], slopes[chosen], points, inside)
+    pair = None if sides is None else (sides.data, sides.incidence)
+    source = make_source_images(
+        counts, views.incidence, rows, views._inside_scan(), cores, angle, points, pair
+    )
     to_scan = as_affine(views.view_transform)
-    upright = source_images.in_scan_frame(sharp, to_scan, views._scan_shape())
+    upright = source_images.in_scan_frame(source.refocused, to_scan, views._scan_shape())
     return replace(source, refocused=upright)
-
-
-def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float) -> None:
-    """Give lines the map of where they were looked for."""
-    geometry, unit = network.view_geometry, _thickness_per_px(network, cores, angle)
-    assert cores.regions is not None
-    shape = geometry.scan_shape or geometry.image_shape
-    assert shape is not None
-    positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
-    if geometry.scan_shape is not None:
-        positions = apply_affine(invert_affine(network.to_scan), positions)
-    x, y = cores.voxels_at(positions).T
-    nearest = ndimage.distance_transform_edt(~cores.inside, None, False, True)
-
-    def in_scan(image: np.ndarray) -> np.ndarray:
-        values = ndimage.map_coordinates(image[*nearest], [y, x], order=1, mode="nearest")
-        return values.reshape(shape)
-
-    regions = np.array([in_scan(region) for region in cores.regions])
-    thickness = unit * in_scan(cores.faces[1] - cores.faces[0]).clip(0)
-    is_left_out, is_vacuum = ~is_usable(regions), regions[VACUUM] > regions[OTHER_GRAIN]
-    thickness[is_left_out] = np.nan
-    left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
-    is_faulted = regions[FAULT] > MIN_FAULT_PROBABILITY
-    network.field_map = FieldMap(*left_out, is_faulted, thickness.astype(np.float32))
-    network.foil_fraction = cores.searched_fraction
-
-
-def _thickness_per_px(network: DislocationNetwork, cores: CoreVolume, angle: float) -> float:
-    """Return the thickness, in the unit of the lines, for each px of parallax between the faces."""
-    depth_per_px = cores.binning * network.pixel_size / np.tan(angle / 1000)
-    return float(cores.calibration.thickness_factor * depth_per_px)
 
 
 def in_disc_radii(views: ViewStack) -> np.ndarray:
@@ -370,29 +295,21 @@ def in_disc_radii(views: ViewStack) -> np.ndarray:
     return np.tan(views.incidence / 1000) / np.tan(angle / 1000)
 
 
-def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) -> None:
-    reasons = []
-    if cores.electrons < MIN_ELECTRONS:
-        reasons.append(
-            f"The dose is low: the noise is that of about {cores.electrons:.0f} electrons per "
-            "position, and faint lines will be missed. Raise the dwell time or the probe current "
-            "to 10,000 or more, or bin the scan."
-        )
-    if step_nm > MAX_STEP_NM:
-        reasons.append(
-            f"The scan step is {step_nm:.3g} nm, and the U-Net was trained on 1 to 8 nm: the "
-            "parallax is a small fraction of a pixel. Scan with a finer step."
-        )
-    if not ANGLES_MRAD[0] <= angle <= ANGLES_MRAD[1]:
-        reason = (
-            f"The convergence semi-angle is {angle:.3g} mrad, and the U-Net was trained on 20 "
-            "to 100 mrad. Choose a condenser aperture in that range."
-        )
-        if angle < ANGLES_MRAD[0]:
-            reason += (
-                " Under so small a probe the lines are seen, but their depths are hardly better "
-                "than a guess. If it cannot be widened, tilt the specimen and use a StereoPair."
-            )
-        reasons.append(reason)
-    for reason in reasons:
-        report_doubt(reason, ImageQualityWarning)
+def _trace_lines(
+    cores: CoreVolume,
+    geometry: ViewGeometry,
+    convergence_angle: float,
+    min_confidence: float,
+    min_length: float,
+) -> tuple[DislocationNetwork, Quality | None, dict[str, Any]]:
+    """Return what `lines_from_cores` does, and the limits by which a line was kept."""
+    limits = {"min_confidence": min_confidence, "min_length": min_length}
+    trace = partial(
+        lines_from_cores, cores, geometry, convergence_angle, min_confidence, min_length
+    )
+    if not isinstance(cores, FocalStackVolume):
+        lines, quality = trace()
+        return DislocationNetwork._of(lines), quality, limits
+    lines, _ = trace(partial(rules.reason_to_reject, cores))  # its quality was never calibrated
+    limits["min_confirmed_fraction"] = rules.MIN_CONFIRMED_FRACTION
+    return DislocationNetwork._of(lines), None, limits

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.geometry.affine import apply_affine
-from hyperspy_stereo.scan.cleaning.overview import ScanOverview, outlines
-from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.lines.record.scan_summary import scan_overview
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
-from hyperspy_stereo.signals import scan_state
 
 if TYPE_CHECKING:
-    from hyperspy.signals import Signal2D
-
     from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.view_stack import ViewStack
 
@@ -34,30 +31,6 @@ def describe_scan(views: ViewStack, network: DislocationNetwork) -> None:
     network.scan_overview = overview = scan_overview(views, disc, disc)
     if network.field_map is None and overview is not None and overview.vacuum.any():
         network.foil_fraction = 1 - _fraction_in_field(views, overview.vacuum)
-
-
-def scan_overview(signal: Signal2D, node: Any, band: Any) -> ScanOverview | None:
-    """Return the overview of a scan or of its views; None if they were made without one.
-
-    `node` is the branch of the metadata with the disc, and `band` that with the Kikuchi line and
-    the dead pixels.
-    """
-    cleaning = scan_state.cleaning(signal)
-    if cleaning.bright_field is None or node is None or not node.has_item("pattern"):
-        return None
-    offsets = []
-    if band.has_item("kikuchi_azimuth"):
-        offsets = list(band.get_item("kikuchi_edges", default=[band.kikuchi_offset]))
-    disc = Disc(tuple(node.centre), float(node.radius), 0.0)
-    stretch = np.asarray(node.stretch) if node.has_item("stretch") else None
-    rim, edges = outlines(disc, stretch, band.get_item("kikuchi_azimuth", default=0.0), offsets)
-    pattern, dose = np.asarray(node.pattern), cleaning.in_order(cleaning.bright_field)
-    mask = np.asarray(band.get_item("dead_pixels", default=np.zeros(pattern.shape)), bool)
-    vacuum = np.zeros(dose.shape, bool)
-    if cleaning.vacuum is not None:
-        vacuum = cleaning.in_order(cleaning.vacuum)
-    dose = (dose / max(np.median(dose), 1e-12)).astype(np.float32)
-    return ScanOverview(pattern, mask, rim, edges, dose, vacuum, cleaning.notes)
 
 
 def _fraction_in_field(views: ViewStack, region: np.ndarray) -> float:

@@ -8,17 +8,16 @@ from typing import TYPE_CHECKING, Any
 import dask.array as da
 import numpy as np
 
+from hyperspy_stereo.files.axes import length_unit
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.runtime.arguments import number_array, real_number
 from hyperspy_stereo.runtime.doubt_records import DOUBTS, WARNINGS, withdraw_doubts
-from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.units import METRES
-from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
-from hyperspy_stereo.scan.cleaning.stage import Cleaning
-from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.detectors import (
     Layout,
     default_radius,
@@ -27,10 +26,14 @@ from hyperspy_stereo.scan.detectors import (
     layout_positions,
     slit_semi_axes,
 )
-from hyperspy_stereo.scan.light_field import LAYOUT, light_field_masks
+from hyperspy_stereo.scan.light_field import (
+    LAYOUT,
+    clean_and_rectify,
+    light_field_masks,
+    warn_of_lost_frames,
+)
 from hyperspy_stereo.scan.projection import project
-from hyperspy_stereo.scan.rectified import rectified_frame, rectify, rectify_many
-from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.scan.rectified import rectified_frame
 from hyperspy_stereo.signals.light_field import LazyLightField, LightField
 from hyperspy_stereo.signals.steps.calibrating import (
     Line,
@@ -40,7 +43,6 @@ from hyperspy_stereo.signals.steps.calibrating import (
     line_of_detectors,
     parallax_per_depth,
 )
-from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 
 if TYPE_CHECKING:
@@ -82,7 +84,7 @@ def scan_rotation(signal, given: float | None) -> tuple[float, bool]:
             "depths: call calibrate_rotation() first, or give rotation=... in degrees (0.0 for "
             "none)."
         )
-    return checks.real_number(given, "rotation", "degrees"), flip
+    return real_number(given, "rotation", "degrees"), flip
 
 
 def light_field_detectors(signal, frames: DiscFrames, line: Line) -> tuple[np.ndarray, np.ndarray]:
@@ -168,11 +170,11 @@ def round_detectors(
         )
     size = default_radius(layout if positions is None else "pair", disc)
     if radius is not None:
-        size = checks.real_number(radius, "radius", "px")
+        size = real_number(radius, "radius", "px")
     axes = slit_semi_axes(size) if shape == "slit" else (size, size)
     details: dict
     if positions is not None:
-        centres = checks.number_array(positions, "positions")
+        centres = number_array(positions, "positions")
         if centres.ndim != 2 or centres.shape[1] != 2 or len(centres) < 2:
             raise ValueError(
                 f"positions must be two or more (x, y) in px, got shape {centres.shape}."
@@ -257,16 +259,18 @@ def _as_signal(
     if signal._lazy and isinstance(views, np.ndarray):  # from a disc that is kept in memory
         views = da.from_array(views, chunks=-1, name=False)
     if isinstance(views, np.ndarray):
-        views = _rectified(views, cleaning, azimuth, many, displacement)
+        views = clean_and_rectify(views, cleaning, azimuth, many, displacement)
     else:
         # All in one block: lost frames are known from all views, a rotation needs each of them
         # whole, and dask would read the scan again for every piece. Views are small next to it.
         block = (len(views), *shape)
         # A warning from within the graph would come too late for the record, or stay on a worker.
         total = cleaning.bright_field
-        is_announced = total is not None and _warn_of_lost_frames(cleaning.corrected(total[None]))
+        is_announced = total is not None and warn_of_lost_frames(cleaning.corrected(total[None]))
         settings = cleaning, azimuth, many, displacement, not is_announced
-        views = views.rechunk(-1).map_blocks(_rectified, *settings, chunks=block, meta=views._meta)
+        views = views.rechunk(-1).map_blocks(
+            clean_and_rectify, *settings, chunks=block, meta=views._meta
+        )
 
     scan_origin = [axis["offset"] / axis["scale"] for axis in axes[::-1]] if azimuth else None
     for axis, size in zip(axes, shape, strict=True):
@@ -333,37 +337,6 @@ def hand_on_description(signal, result) -> None:
             entries = signal.metadata.get_item(name).as_dictionary()
             result.metadata.get_item(name).add_dictionary(entries)
     scan_state.write(result, sources="\n".join(sources_of(signal)) or None)
-
-
-def cleaned_views(views: np.ndarray, cleaning: Cleaning, warn: bool = True) -> np.ndarray:
-    """Correct dose and order of the views (V, Ny, Nx) of a scan, and fill its lost frames."""
-    views = cleaning.corrected(views)
-    if warn:
-        _warn_of_lost_frames(views)
-    return without_lost_frames(views)
-
-
-def _warn_of_lost_frames(views: np.ndarray) -> bool:
-    """Warn if views (V, Ny, Nx) have lost frames, and return whether they have."""
-    lost = lost_frames(views)
-    if lost.any():
-        report_doubt(
-            f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
-            ImageQualityWarning,
-        )
-    return bool(lost.any())
-
-
-def _rectified(
-    views: np.ndarray,
-    cleaning: Cleaning,
-    azimuth: float,
-    many: bool,
-    displacement: np.ndarray | None,
-    warn: bool = True,
-) -> np.ndarray:
-    views = cleaned_views(views, cleaning, warn)
-    return rectify_many(views, azimuth, displacement) if many else rectify(views, azimuth)[0]
 
 
 def single_image(signal, mask: np.ndarray) -> StereoPair:

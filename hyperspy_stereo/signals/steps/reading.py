@@ -14,7 +14,7 @@ from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.runtime.doubt_records import add_doubts, doubt_codes_of, withdraw_doubts
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, light_field
 
@@ -142,8 +142,12 @@ def _check_rotation(scan: Diffraction4DStereo, record: dict[str, Any]) -> None:
 
 def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
     """Return the weights and the device that lines were found with, if they can be used here."""
+    from hyperspy_stereo.engines.light_field.core_networks import (
+        DEFAULT_WEIGHTS,
+        KIND,
+        RETIRED_WEIGHTS,
+    )
     from hyperspy_stereo.neural.device import checked_device
-    from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, KIND, RETIRED_WEIGHTS
     from hyperspy_stereo.weights.weight_files import read_info
 
     detection = lines.provenance.get("Stereo", {}).get("Detection", {})

@@ -14,6 +14,14 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.engines.light_field.by_hand.junctions import close_junctions
 from hyperspy_stereo.engines.refinement.beams import Row
+from hyperspy_stereo.engines.refinement.checks.band_alignment import align_with_band
+from hyperspy_stereo.engines.refinement.checks.doubts import (
+    check_slab_thickness,
+    warn_of_doubted_joins,
+    warn_of_other_width,
+    warn_of_poor_match,
+    warn_of_refuted_lines,
+)
 from hyperspy_stereo.engines.refinement.lines import Line
 from hyperspy_stereo.engines.refinement.result import (
     MIN_VECTOR_PROBABILITY,
@@ -30,31 +38,23 @@ from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, doubts_of, set
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.light_field import LAYOUT
-from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps import projecting
-from hyperspy_stereo.signals.steps.band_views import (
-    align_with_band,
-    find_band_of_g,
-    read_band_views,
-)
+from hyperspy_stereo.signals.steps.band_views import find_band_of_g, read_band_views
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import PATTERN_GAIN, warn_if_denoised
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
     from hyperspy_stereo.runtime.progress import Stages
     from hyperspy_stereo.signals.steps.reading import ScanReading
 
 STAGES = ("Checking the orientation", "Reading the light field", "Fitting the contrast")
 STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
-# Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
-ANGULAR_SCALE_LIMITS = (0.84, 1.1)
-MAX_THICKNESS_RATIO = 3.0  # between a given thickness and the one that the U-Net sees
 SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band record its edges
 
 
@@ -98,7 +98,7 @@ def refined_network(
     inputs = [views.contrast, views.step, energy, foil.crystal.direct, foil.matrix, foil.g]
     is_given = lines.foil_thickness_error is not None and not has_fitted_thickness(lines)
     given_thickness = (
-        _slab_thickness(lines.foil_thickness * nm_per_unit, cores) if is_given else None
+        check_slab_thickness(lines.foil_thickness * nm_per_unit, cores) if is_given else None
     )
     if given_thickness is not None:
         inputs.append(given_thickness)
@@ -107,14 +107,14 @@ def refined_network(
         return lines.replaced()
     job.begin("Fitting the contrast")
     result = refine_lines(views, start, joins, cores, foil, row, given_thickness)
-    _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
-    _warn_of_other_width(result, foil)
-    _warn_of_doubted_joins(result, labels_of(lines))
+    warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
+    warn_of_other_width(result, foil)
+    warn_of_doubted_joins(result, labels_of(lines))
 
     network = _in_frame_of(lines, result, defocus + offset, nm_per_px)
     set_labels(network, with_new_labels(labels_of(lines), network.n_lines))
     close_junctions(lines, network, result.origins)
-    _warn_of_refuted_lines(network)
+    warn_of_refuted_lines(network)
     if lines.series is not None:
         _leave_series(network)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
@@ -173,19 +173,6 @@ def _leave_series(network: DislocationNetwork) -> None:
         "network.inspect(scans).refine().",
         ImageQualityWarning,
     )
-
-
-def _slab_thickness(given_nm: float, cores: ScanCores) -> float | None:
-    """Return a given thickness for the fit; None, with a warning, if the scan rules it out."""
-    seen_nm = cores.bin_height * cores.cores.thickness / cores.cores.bin_depth
-    if seen_nm / MAX_THICKNESS_RATIO < given_nm < seen_nm * MAX_THICKNESS_RATIO:
-        return float(given_nm)
-    report_doubt(
-        f"The thickness is given as {given_nm:.3g} nm, and the scan shows about {seen_nm:.3g} nm, "
-        "which the fit uses. Check its unit, the scan step and the convergence angle.",
-        CalibrationWarning,
-    )
-    return None
 
 
 def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
@@ -272,81 +259,6 @@ def _warn_of_moved_band(scan: Signal2D, lines: DislocationNetwork) -> None:
             "be when the lines were traced. The fit uses the corrected band. Call reconstruct() "
             "again, which now uses it too, and may find better lines.",
             CalibrationWarning,
-        )
-
-
-def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
-    """Warn if the Kikuchi band is not as wide as g makes it."""
-    model = result.state.model
-    lowest, highest = ANGULAR_SCALE_LIMITS
-    if result.applied and not lowest < model.foil.angular_scale < highest:
-        expected = 1e3 * model.row.band_width
-        label = plane_label(foil.g, foil.crystal.hexagonal)
-        report_doubt(
-            f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} "
-            f"mrad, and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. The "
-            "lines get no Burgers vectors: check g, the beam energy and the convergence angle.",
-            CalibrationWarning,
-            DoubtCode.REFLECTION_CONTRADICTED,
-        )
-
-
-def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) -> None:
-    fact = f"The lines explain {result.match.explained:.0%} of the contrast above the noise"
-    to_try = (
-        "Look at match.plot(), and check that the lines are of this scan. Check also the crystal, "
-        "g and the beam energy."
-    )
-    code = None
-    if not has_lines:
-        message = "There are no lines to refine. match.plot() shows what contrast the scan has."
-    elif np.isnan(result.match.explained):
-        outcome = "the fit may be wrong" if result.applied else "the lines are left as they were"
-        message = (
-            "The views along the band of g show too little contrast above the noise to judge the "
-            f"match: {outcome}. Check the orientation and g, crop the scan to its lines, or "
-            "record with a higher dose."
-        )
-    elif is_mirrored and not result.applied:
-        code = DoubtCode.DEPTHS_MIRRORED
-        message = (
-            f"{fact}, and their depths seem to be mirrored: they are left as they were. "
-            "Reconstruct with the other defocus_sign, and refine again."
-        )
-    elif not result.applied:
-        message = (
-            f"{fact}, which is a poor match: the scan does not confirm them, and they are left as "
-            f"they were. {to_try} Boundaries, contamination and other strong reflections are not "
-            "simulated."
-        )
-    else:
-        return
-    report_doubt(message, ImageQualityWarning, code)
-
-
-def _warn_of_doubted_joins(result: Refinement, labels: list[int]) -> None:
-    if doubted := [str(labels[number]) for number in result.doubted_joins]:
-        report_doubt(
-            "The scan contradicts a join that was made by hand, in line "
-            f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
-            "The join is kept; undo it if the image shows two lines.",
-            ImageQualityWarning,
-            DoubtCode.JOINS_CONTRADICTED,
-        )
-
-
-def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
-    assert network.match is not None and network.match.refuted is not None  # it was just fitted
-    labels = labels_of(network)
-    refuted = [
-        str(labels[number]) for number in np.unique(network.line_index[network.match.refuted])
-    ]
-    if refuted:
-        report_doubt(
-            f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such "
-            "lines get no g·b, and do not count in the density. Check them with s.inspect().",
-            ImageQualityWarning,
-            DoubtCode.LINES_REFUTED,
         )
 
 

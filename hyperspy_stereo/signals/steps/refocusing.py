@@ -13,19 +13,18 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.lengths import as_lengths
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.focal_series import MAX_DEPTH_PX, FocalSeries
-from hyperspy_stereo.runtime.progress import counted
+from hyperspy_stereo.runtime.arguments import number_array
+from hyperspy_stereo.runtime.progress import counted, follow_dask, shows_progress
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
-from hyperspy_stereo.scan.kikuchi import square_cells
+from hyperspy_stereo.scan.light_field import cleaned_views
 from hyperspy_stereo.scan.parallax import contrast_of_views, part_with_most_contrast
+from hyperspy_stereo.scan.refocusing.cells import choose_cells
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
-from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
 
 MAX_UPSAMPLE = 8
-CELL_BLUR_PX = 0.5  # parallax across one cell of the disc, in pixels of the result
-MIN_CELLS, DEFAULT_CELLS = 12, 16  # across the disc; the second where the defocus is not known
-MAX_VIEW_BYTES = 2**28
 MIN_LENS_SIDE = 32  # positions of a scan in which the lens is measured
 
 
@@ -52,7 +51,7 @@ def refocused(
         wanted = np.array(focus.sharpest_depth() / px_per_depth)
 
     series, members = focus.series, focus.members
-    steps = counted(wanted.ravel().tolist(), "Depths", checks.wanted(show_progressbar))
+    steps = counted(wanted.ravel().tolist(), "Depths", shows_progress(show_progressbar))
     images = np.array(
         [[series.image(z * px_per_depth, upsample, some) for some in members] for z in steps]
     )
@@ -119,9 +118,9 @@ def focused_views(
     frames = scan_state.disc_frames(signal)
     band = calibrating.band_if_any(signal)
     line = calibrating.line_of_detectors(signal, "auto", show_progressbar) if rows else band
-    with checks.progress(show_progressbar):
+    with follow_dask(show_progressbar):
         frames.keep_in_memory()
-    cells = None if rows else _cells(frames, largest, upsample)
+    cells = None if rows else choose_cells(frames, largest, upsample)
     detectors = _Detectors(signal, frames, cells, line, rotation, flip, show_progressbar)
     lens = frames.remembered("lens", (line, rotation, flip, detectors.lens_setting), detectors.lens)
     masks, groups = detectors.of_images()
@@ -203,14 +202,14 @@ class _Detectors:
         return incidence_of(masks, self.frames.disc) / self.frames.disc.radius
 
     def _views(self, masks: np.ndarray) -> np.ndarray:
-        with checks.progress(self.show_progressbar):
+        with follow_dask(self.show_progressbar):
             views = np.asarray(self.frames.views(masks))
-        return projecting.cleaned_views(views, self.frames.scan.cleaning)
+        return cleaned_views(views, self.frames.scan.cleaning)
 
 
 def _checked_depths(signal: Signal2D, depths: ArrayLike, px_per_depth: float) -> np.ndarray:
     units = signal.axes_manager.navigation_axes[0].units
-    values = checks.number_array(as_lengths(depths, "depths", units), "depths")
+    values = number_array(as_lengths(depths, "depths", units), "depths")
     if values.ndim > 1 or not values.size or not np.isfinite(values).all():
         raise ValueError(
             "depths must be one number or a sequence of them, counted from the focus in the unit "
@@ -235,15 +234,6 @@ def _orientation(
     flip = bool(stereo.get_item("scan_flip"))
     fit, shown_flip = calibrating.trial_rotation(signal, flip, show_progressbar)
     return fit.angle, flip if shown_flip is None else shown_flip, fit.defocus
-
-
-def _cells(frames: DiscFrames, largest: float | None, upsample: int) -> np.ndarray:
-    """Return the masks of cells of the disc, so small that each sees one sharp picture."""
-    across = DEFAULT_CELLS if largest is None else 2 * largest * min(upsample, 2) / CELL_BLUR_PX
-    fitting = np.sqrt(MAX_VIEW_BYTES / 4 / np.prod(frames.stack.shape[:2]))
-    across = int(max(min(across, fitting), MIN_CELLS))
-    labels, _ = square_cells(frames.disc, frames.reader.shape, across, frames.dead)
-    return (labels == np.arange(labels.max() + 1)[:, None, None]).astype(np.float32)
 
 
 def _row_axis(incidence: list[float]) -> dict:

@@ -9,7 +9,7 @@ import numpy as np
 from scipy import ndimage
 from scipy.interpolate import RectBivariateSpline
 
-from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
+from hyperspy_stereo.image.inputs.modes import has_dark_lines, is_scanned
 from hyperspy_stereo.simulation.contrast.ray_propagation import beam_intensities
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
 from hyperspy_stereo.simulation.contrast.strain_volume import (

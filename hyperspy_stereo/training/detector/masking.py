@@ -13,12 +13,12 @@ from typing import Any
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.image.inputs.checks import finite_image, has_contrast, image_array
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import Scene
@@ -43,8 +43,8 @@ def unlabelled_images(given: Any) -> list[np.ndarray]:
             )
         for image in data.reshape(-1, *data.shape[-2:]):
             name = f"unlabelled image {len(images)}"
-            checks.finite_image(checks.image_array(image, name), name)
-            checks.has_contrast(image, name)
+            finite_image(image_array(image, name), name)
+            has_contrast(image, name)
             images.append(image)
     if not images:
         raise ValueError("unlabelled is empty: give images of your microscope, or leave it out.")

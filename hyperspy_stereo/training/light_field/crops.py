@@ -18,14 +18,7 @@ from hyperspy_stereo.runtime.compiled import compiled
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import SCENE_SHAPE
-from hyperspy_stereo.training.light_field.labels import (
-    DEPTH,
-    DIAMETER,
-    LINE,
-    SIGN,
-    TANGENT,
-    WEIGHT,
-)
+from hyperspy_stereo.training.light_field.labels import DEPTH, DIAMETER, LINE, SIGN, TANGENT, WEIGHT
 from hyperspy_stereo.training.light_field.scenes import Scene
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.light_field.textures import textured, with_hole

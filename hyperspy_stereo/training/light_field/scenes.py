@@ -8,13 +8,7 @@ import numpy as np
 import torch
 from scipy import ndimage, sparse
 
-from hyperspy_stereo.scan.light_field import (
-    N_COLUMNS,
-    N_ROWS,
-    USED_RADIUS,
-    row_pitch,
-    view_weights,
-)
+from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS, USED_RADIUS, row_pitch, view_weights
 from hyperspy_stereo.scan.refocusing.lens import SPHERICAL_AS_DEFOCUS
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays
 from hyperspy_stereo.simulation.imaging.dirt import shade_dirt

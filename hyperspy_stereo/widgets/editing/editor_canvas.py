@@ -9,8 +9,9 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.editing import REACH
-from hyperspy_stereo.plotting.overlay import scale_bar, show_image, stretch
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 

@@ -9,8 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.record.source_images import image_in_focus, rows_with_dark_lines
-from hyperspy_stereo.runtime.progress import stages
-from hyperspy_stereo.signals import checks
+from hyperspy_stereo.runtime.progress import shows_progress, stages
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.refocusing import focused_views
@@ -44,7 +43,7 @@ class Evidence:
         scan, step = reading.scan, lines.view_geometry.scan_step
         if not scan.metadata.has_item("Stereo.scan_rotation"):  # the oldest files record none
             scan.calibrate_rotation(show_progressbar=False)
-        with stages(STAGES, "Ready to inspect", checks.wanted(show_progressbar)) as job:
+        with stages(STAGES, "Ready to inspect", shows_progress(show_progressbar)) as job:
             job.begin("Detecting the cores")
             cores = reading.cores(step)
             job.begin("Refocusing")

@@ -11,11 +11,12 @@ from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import RendererAgg
 from matplotlib.collections import LineCollection
 
+from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.record.labels import list_named_lines, titles_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
-from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
+from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.editor_canvas import LOST, EditorCanvas

@@ -11,6 +11,7 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.engines.joint_fit.result import chosen_vectors
 from hyperspy_stereo.engines.joint_fit.result.new_lines import judge_new_lines
 from hyperspy_stereo.engines.light_field.by_hand import corrections
 from hyperspy_stereo.engines.light_field.by_hand.change import (
@@ -31,18 +32,17 @@ from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
+from hyperspy_stereo.runtime.arguments import number_array
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.runtime.provenance import variable_name
+from hyperspy_stereo.scan.calibration.rollback import restore_on_failure
 from hyperspy_stereo.series.by_hand import overruling
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
 from hyperspy_stereo.series.by_hand.restoring import bring_back, list_restorable
-from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.results import chosen_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.widgets.editing.correction_panel import Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
@@ -433,7 +433,7 @@ class Inspector(Editor):
 
 
 def checked_position(position: ArrayLike) -> np.ndarray:
-    values = checks.number_array(position, "A position")
+    values = number_array(position, "A position")
     if values.shape not in ((2,), (3,)) or not np.isfinite(values).all():
         raise ValueError(f"A position is (x, y) or (x, y, z) in the scan; {position!r} was given.")
     return values.astype(float)

@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import Doubt, report_doubt, report_doubts
 from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.edit_file import EditFile
 

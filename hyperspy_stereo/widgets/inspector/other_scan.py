@@ -20,7 +20,7 @@ from hyperspy_stereo.lines.series.poses import (
 )
 from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.runtime.doubts import collect_doubts
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.widgets.inspector.origin import bright_field_of

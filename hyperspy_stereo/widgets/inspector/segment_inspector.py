@@ -12,11 +12,12 @@ from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.focal_series import FocalSeries
 from hyperspy_stereo.lines.record.source_images import in_scan_frame
 from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
+from hyperspy_stereo.runtime.view_entries import VOLUME
+from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.light_field import stored_volume
 from hyperspy_stereo.signals.stereo_pair import StereoPair
-from hyperspy_stereo.signals.view_stack import VOLUME, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin

@@ -33,9 +33,11 @@ from hyperspy_stereo.lines.series.record import (
 )
 from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.progress import shows_progress, stages
 from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+from hyperspy_stereo.scan.calibration import scan_state
+from hyperspy_stereo.scan.calibration.rollback import restore_on_failure
 from hyperspy_stereo.series.by_hand import registering, restoring
 from hyperspy_stereo.series.by_hand.marking import TracedLines
 from hyperspy_stereo.series.by_hand.outlining import narrow_area
@@ -45,10 +47,8 @@ from hyperspy_stereo.series.by_hand.refit import (
     simulate_matches,
     stored_fit_of,
 )
-from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.widgets.cell_output import prepare_for_mouse
 from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
@@ -455,12 +455,12 @@ class SeriesInspector(Inspector):
 
     def _fit(self, show_progressbar: bool | None) -> DislocationNetwork:
         if is_by_geometry(self.lines):
-            with stages(["Fitting all images"], "Refined", checks.wanted(show_progressbar)):
+            with stages(["Fitting all images"], "Refined", shows_progress(show_progressbar)):
                 return refit_geometry(self.lines)
         views = stored_fit_of(self.lines).views
         noun = recording_noun(self.lines)
         reading, fitting = f"Reading the {noun}s", f"Fitting all {noun}s"
-        with stages([reading, fitting], "Refined", checks.wanted(show_progressbar)) as job:
+        with stages([reading, fitting], "Refined", shows_progress(show_progressbar)) as job:
             cores = []
             for index, each in enumerate(views):
                 if (scan := self._read_scan(index).reading) is not None:

@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 from matplotlib.patheffects import withStroke
 
+from hyperspy_stereo.image.grey_levels import to_grey_levels
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.plotting.annotated.counted_lines import (
@@ -16,7 +17,6 @@ from hyperspy_stereo.plotting.annotated.counted_lines import (
     UNSURE,
     join_with_gaps,
     tint_excluded,
-    to_grey_levels,
 )
 from hyperspy_stereo.plotting.overlay import scale_bar
 from hyperspy_stereo.plotting.style import new_figure

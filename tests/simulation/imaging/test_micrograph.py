@@ -9,7 +9,7 @@ from benchmarks.fields.slip_field import fill_with_slip
 from benchmarks.specimens.ion_milling import Curtains
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets.image_trial import simulate_image_trial
-from hyperspy_stereo.image.modes import MODES, has_dark_lines
+from hyperspy_stereo.image.inputs.modes import MODES, has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.simulation import Microscope
 from hyperspy_stereo.simulation.contrast.column_field import displacement_steps

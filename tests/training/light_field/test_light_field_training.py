@@ -9,7 +9,7 @@ import pytest
 import torch
 from skimage import io
 
-from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, load_network
+from hyperspy_stereo.engines.light_field.core_networks import DEFAULT_WEIGHTS, load_network
 from hyperspy_stereo.training.__main__ import main
 from hyperspy_stereo.training.config import EngineSettings, load_config
 from hyperspy_stereo.training.engine import learning_rate

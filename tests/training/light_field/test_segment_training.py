@@ -8,8 +8,11 @@ import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.engines.light_field.segments.apertures import aperture_centroids, is_in_sectors
-from hyperspy_stereo.signals.steps.few_views.apertures import even_sectors
+from hyperspy_stereo.engines.light_field.segments.apertures import (
+    aperture_centroids,
+    even_sectors,
+    is_in_sectors,
+)
 from hyperspy_stereo.training.config import load_config
 from hyperspy_stereo.training.light_field.crops import stacked
 from hyperspy_stereo.training.light_field.labels import DEPTH

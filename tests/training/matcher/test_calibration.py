@@ -5,6 +5,11 @@ import itertools
 import numpy as np
 import pytest
 
+from benchmarks.lines.calibrate_matcher import (
+    calibrate,
+    errors_of,
+    fit_constants,
+)
 from hyperspy_stereo.lines import MatchStatus, match_views
 from hyperspy_stereo.lines.matching.confidence import (
     FEATURES,
@@ -12,11 +17,6 @@ from hyperspy_stereo.lines.matching.confidence import (
     confidence_and_sigma,
 )
 from hyperspy_stereo.lines.matching.match import raw_matches
-from hyperspy_stereo.training.matcher.calibration import (
-    calibrate,
-    errors_of,
-    fit_constants,
-)
 
 
 @pytest.fixture(scope="module")

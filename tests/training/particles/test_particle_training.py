@@ -6,12 +6,12 @@ import numpy as np
 import pytest
 from PIL import Image
 
+from benchmarks.particles.painted_micrographs import paint_micrograph
+from benchmarks.particles.training import main
+from benchmarks.particles.training_crops import read_micrographs
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.particles.detection.instances import follow_flows
 from hyperspy_stereo.particles.detection.unet_maps import FOREGROUND, INTERIOR, target_maps
-from hyperspy_stereo.training.__main__ import main
-from hyperspy_stereo.training.particles.crops import read_micrographs
-from hyperspy_stereo.training.particles.painted import paint_micrograph
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +49,7 @@ def test_a_run_is_exported_and_its_weights_are_used(folder, tmp_path):
     (tmp_path / "small.json").write_text(json.dumps(config))
     run = str(tmp_path / "run")
     options = ["--config", str(tmp_path / "small.json"), "--micrographs", str(folder)]
-    assert main(["particles", "--out", run, *options]) == 0
-    assert main(["export-particles", "--run", run, "--name", "mine", "--to", str(tmp_path)]) == 0
+    main(["--out", run, *options, "--name", "mine", "--to", str(tmp_path)])
     image = Micrograph(paint_micrograph(20)[0])
     maps = image.detect_particles(weights=tmp_path / "mine.safetensors")
     assert maps.metadata.Stereo.Detection.weights.name == "mine"

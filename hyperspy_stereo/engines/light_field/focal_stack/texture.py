@@ -2,38 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
 
-from hyperspy_stereo.engines.light_field.filters import shifted_sums
-
-if TYPE_CHECKING:
-    from torch import Tensor
-
-    from hyperspy_stereo.engines.light_field.field import LightField
-
-N_ZONES = 8  # of rows, from one side of the Kikuchi band to the other
 PROFILE_PX = np.arange(-4.0, 4.5)  # across a line
 # Texture has more than the first fraction of its power in the mean of all zones, and keeps more
 # than the second of that mean's contrast in the outermost two.
 MIN_COMMON_POWER, MIN_OUTER_CONTRAST = 0.7, 0.6
-
-
-def zone_images(field: LightField, depths: Tensor) -> np.ndarray:
-    """Return the mean contrast (zones, planes, H, W) of zones of rows, refocused at `depths`."""
-    weight, contrast = field.weight.numpy(), field.contrast.contiguous().numpy()
-    along, across = np.moveaxis(field.incidence.numpy(), -1, 0)
-    row_weight = weight.sum(axis=1)
-    row_across = (weight * across).sum(axis=1) / np.maximum(row_weight, 1e-12)
-    present = np.flatnonzero(row_weight)
-    zones = np.array_split(present, min(N_ZONES, len(present)))
-    images = np.zeros((len(zones), len(depths), *field.shape), np.float16)
-    for plane, depth in enumerate(depths.tolist()):
-        rows = shifted_sums(contrast, weight[None], depth * along, depth * row_across, 0)[0]
-        for image, zone in zip(images[:, plane], zones, strict=True):
-            image[:] = rows[zone].sum(axis=0) / max(row_weight[zone].sum(), 1e-12)
-    return images
 
 
 def is_texture(xy: np.ndarray, plane: np.ndarray, zones: np.ndarray) -> bool:

@@ -5,7 +5,11 @@ Lengths are in disc radii, and angles in degrees from x towards y.
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
+
+from hyperspy_stereo.scan.detectors import SEGMENT_PATTERNS
 
 N_CELLS = 32  # along a diameter of the disc
 CELL_CENTRES = (2 * np.arange(N_CELLS) + 1) / N_CELLS - 1
@@ -53,3 +57,11 @@ def aperture_centroids(apertures: np.ndarray) -> np.ndarray:
     x = apertures.sum(axis=1) @ CELL_CENTRES
     y = apertures.sum(axis=2) @ CELL_CENTRES
     return np.column_stack([x, y]) / apertures.sum(axis=(1, 2))[:, None]
+
+
+def even_sectors(segments: Any) -> np.ndarray:
+    """Return the sectors (V, 4) of `segment_masks`: a number, or rings and sectors in each."""
+    n_rings, n_sectors = segments if np.ndim(segments) else SEGMENT_PATTERNS[segments]
+    ring, sector = np.divmod(np.arange(n_rings * n_sectors), n_sectors)
+    width = np.full(len(ring), 360 / n_sectors)
+    return np.column_stack([sector * width, width, ring / n_rings, (ring + 1) / n_rings])

@@ -27,7 +27,7 @@ from hyperspy_stereo.engines.multiview.visibility.judging import (
 )
 from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading, pool_classes
 from hyperspy_stereo.engines.multiview.visibility.twins import pool_twins
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.series.answers import match_up_to_sign, name_classes

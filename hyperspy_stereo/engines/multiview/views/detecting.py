@@ -9,7 +9,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.engines.multiview.views.line_view import MIN_SIDE_PX, LineView
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines

@@ -36,7 +36,7 @@ from hyperspy_stereo.engines.multiview.visibility.reader import (
     read_segments,
 )
 from hyperspy_stereo.engines.multiview.visibility.sides import weigh_sides
-from hyperspy_stereo.image.modes import is_scanned
+from hyperspy_stereo.image.inputs.modes import is_scanned
 from hyperspy_stereo.runtime.threads import in_threads
 
 CALIBRATION_FILE = Path(__file__).with_name("calibration.json")

@@ -6,7 +6,6 @@ import numpy as np
 from scipy import ndimage
 
 NOISE_SIGMA_PX = 0.7
-MIN_BACKGROUND = 0.3  # of its median, by which a contrast is divided
 
 
 def sample_profiles(

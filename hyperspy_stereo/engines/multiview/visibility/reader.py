@@ -21,7 +21,7 @@ from hyperspy_stereo.engines.multiview.visibility.appearance import (
     FINE_OFFSETS_PX,
     Appearance,
 )
-from hyperspy_stereo.image.modes import has_dark_lines, is_scanned
+from hyperspy_stereo.image.inputs.modes import has_dark_lines, is_scanned
 
 READER_FILE = Path(__file__).with_suffix(".json")
 MAX_STRENGTH = 1.6

@@ -12,9 +12,13 @@ from typing import Any
 from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import set_step
+from hyperspy_stereo.files.stated import microscope_tags
+from hyperspy_stereo.files.stated.stage_tilts import read_number
+from hyperspy_stereo.image.inputs.modes import checked_modes
 from hyperspy_stereo.runtime.doubts import collect_doubts, report_doubt
-from hyperspy_stereo.runtime.provenance import sources_of
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY, sources_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.series.reading.conditions import ENERGY_TOLERANCE
 from hyperspy_stereo.series.reading.logbook import tilt_stacks
 from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, draft_notes, draft_patterns
@@ -34,10 +38,6 @@ from hyperspy_stereo.series.reading.sheets.notes_files import (
 )
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.series.request import OperatorNotes
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
-from hyperspy_stereo.signals.steps.settings import tags
-from hyperspy_stereo.signals.steps.settings.modes import checked_modes
-from hyperspy_stereo.signals.steps.tilting.stage import read_number
 
 
 def open_series(
@@ -86,8 +86,8 @@ def open_row(source: Any, row: NotesRow, scan_shape: Sequence[int] | None = None
     cells = {
         BEAM_ENERGY: row.beam_energy,
         CONVERGENCE_ANGLE: row.convergence_angle,
-        tags.NOTED_SCAN_ROTATION: row.scan_rotation,
-        tags.NOTED_IMAGE_ROTATION: row.image_rotation,
+        microscope_tags.NOTED_SCAN_ROTATION: row.scan_rotation,
+        microscope_tags.NOTED_IMAGE_ROTATION: row.image_rotation,
     }
     metadata = {key: value for key, value in cells.items() if value is not None}
     if not isinstance(signal, Signal2D) or (row.pixel is None and not metadata):
@@ -96,7 +96,7 @@ def open_row(source: Any, row: NotesRow, scan_shape: Sequence[int] | None = None
     name = next(iter(sources_of(signal)), row.place)
     for stated, typed, unit in (
         (read_number(signal, BEAM_ENERGY), row.beam_energy, "keV"),
-        (tags.read_convergence_angle(signal), row.convergence_angle, "mrad"),
+        (microscope_tags.read_convergence_angle(signal), row.convergence_angle, "mrad"),
     ):
         if stated and typed and not math.isclose(stated, typed, rel_tol=ENERGY_TOLERANCE):
             report_doubt(

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 import numpy as np
 from natsort import natsorted
 
+from hyperspy_stereo.files.stated import microscope_tags
+from hyperspy_stereo.files.stated.stage_tilts import read_number, read_stages
+from hyperspy_stereo.image.inputs.modes import read_possible_modes
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.logbook import opening, tilt_stacks
 from hyperspy_stereo.series.reading.logbook.pairing import Recording, is_pattern, pair_patterns
 from hyperspy_stereo.series.reading.logbook.strays import find_strays
 from hyperspy_stereo.series.reading.pixels import has_pixel_size, pixel_size_of
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
-from hyperspy_stereo.signals.steps.settings import tags
-from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
-from hyperspy_stereo.signals.steps.tilting.stage import read_number, read_stages
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -130,7 +130,7 @@ def _describe(path: Path, signal: Signal2D) -> NotesRow:
         path,
         pixel=pixel_size_of(signal) if has_pixel_size(signal) else None,
         beam_energy=read_number(signal, BEAM_ENERGY) or None,
-        convergence_angle=tags.read_convergence_angle(signal),
+        convergence_angle=microscope_tags.read_convergence_angle(signal),
         mode=modes[0] if len(modes) == 1 else None,
-        scan_rotation=tags.read_scan_rotation(signal),
+        scan_rotation=microscope_tags.read_scan_rotation(signal),
     )

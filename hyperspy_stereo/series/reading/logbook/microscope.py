@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from hyperspy_stereo.files.stated.microscope_tags import read_scan_rotation
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
@@ -15,7 +16,6 @@ from hyperspy_stereo.series.reading.scan_rotation import relative_rotations
 from hyperspy_stereo.series.request import OperatorNotes
 from hyperspy_stereo.signals.loading import load
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.signals.steps.settings.tags import read_scan_rotation
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

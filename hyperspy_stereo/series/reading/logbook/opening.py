@@ -11,7 +11,8 @@ from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_previews
-from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.files.readers.hyperspy_readers import SCAN_TYPE, SeveralDataSetsError
+from hyperspy_stereo.image.inputs.modes import has_dark_lines, read_possible_modes
 from hyperspy_stereo.runtime.cluster import choose_reading_scheduler
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.provenance import name_sources, sources_of
@@ -22,8 +23,7 @@ from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     read_side_files,
     take_frame,
 )
-from hyperspy_stereo.signals.loading import SCAN_TYPE, SeveralDataSetsError, load_as_stored
-from hyperspy_stereo.signals.steps.settings.modes import read_possible_modes
+from hyperspy_stereo.signals.loading import load_as_stored
 
 
 def open_recording(

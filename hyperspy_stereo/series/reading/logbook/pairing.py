@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from hyperspy_stereo.files.axes import is_reciprocal
+from hyperspy_stereo.files.stated import microscope_tags
+from hyperspy_stereo.files.stated.stage_tilts import TILT_TOLERANCE_DEG, angle_between
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.pixels import (
@@ -19,8 +21,6 @@ from hyperspy_stereo.series.reading.pixels import (
     is_image,
     pixel_size_of,
 )
-from hyperspy_stereo.signals.steps.settings import tags
-from hyperspy_stereo.signals.steps.tilting.stage import TILT_TOLERANCE_DEG, angle_between
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -46,14 +46,14 @@ def is_pattern(path: Path, signal: Signal2D) -> bool:
     """Return whether a file is a diffraction pattern; its unit and its tags overrule its name."""
     if signal.axes_manager.navigation_dimension > 1:
         return False
-    if is_reciprocal(image_axes(signal)[0]) or tags.is_in_diffraction_mode(signal):
+    if is_reciprocal(image_axes(signal)[0]) or microscope_tags.is_in_diffraction_mode(signal):
         return True
     if not PATTERN_WORDS.search(path.stem.lower()):
         return False
     if not has_pixel_size(signal) or pixel_size_of(signal) > MAX_SPECIMEN_PIXEL_NM:
         return True
     # Some cameras give a pattern the calibration of the last image.
-    return not tags.is_in_imaging_mode(signal) and _has_spots(signal)
+    return not microscope_tags.is_in_imaging_mode(signal) and _has_spots(signal)
 
 
 def pair_patterns(images: Sequence[Recording], patterns: Sequence[Recording]) -> list[Path | None]:

@@ -10,15 +10,11 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.files.kinds import MATPLOTLIB_FIGURE
+from hyperspy_stereo.files.stated.stage_tilts import read_stage
 from hyperspy_stereo.runtime.cluster import read_locally
 from hyperspy_stereo.series.reading.logbook.opening import is_stack
-from hyperspy_stereo.series.reading.pixels import (
-    has_pixel_size,
-    image_axes,
-    pixel_size_of,
-)
+from hyperspy_stereo.series.reading.pixels import has_pixel_size, image_axes, pixel_size_of
 from hyperspy_stereo.series.reading.region import MAX_FIELD_RATIO
-from hyperspy_stereo.signals.steps.tilting.stage import read_stage
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

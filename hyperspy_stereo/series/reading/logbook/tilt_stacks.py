@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.files.stated.stage_tilts import STAGE, TILT_TOLERANCE_DEG
 from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.conditions import has_energy
 from hyperspy_stereo.series.reading.pixels import MAX_IMAGES, has_pixel_size
-from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
-from hyperspy_stereo.signals.steps.tilting.stage import STAGE, TILT_TOLERANCE_DEG
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from hyperspy_stereo.image.modes import MODES
+from hyperspy_stereo.image.inputs.modes import MODES
 from hyperspy_stereo.series.reading.sheets.cells import ENERGY_LIMITS_KEV, plain_text
 
 DEGREES = {"°": 1.0, "deg": 1.0, "degree": 1.0, "degrees": 1.0, "rad": math.degrees(1)}

@@ -9,13 +9,14 @@ import numpy as np
 from hyperspy_stereo.engines.light_field.segments.apertures import (
     DIRECTIONS,
     bin_apertures,
+    even_sectors,
     is_in_ellipses,
     is_in_sectors,
 )
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.scan.detectors import SEGMENT_PATTERNS
-from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.view_stack import APERTURES, BAND_CENTRE, OUTLINES, ViewStack
+from hyperspy_stereo.runtime.view_entries import APERTURES, BAND_CENTRE, OUTLINES
+from hyperspy_stereo.scan.calibration import scan_state
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -62,14 +63,6 @@ def write_virtual_apertures(views: ViewStack, scan: Signal2D, details: dict[str,
     if disc.has_item("kikuchi_edges"):
         centre = across * np.mean(disc.kikuchi_edges) / disc.radius
         views.metadata.set_item(BAND_CENTRE, np.tile(centre, (views.n_views, 1)))
-
-
-def even_sectors(segments: Any) -> np.ndarray:
-    """Return the sectors (V, 4) of `segment_masks`: a number, or rings and sectors in each."""
-    n_rings, n_sectors = segments if np.ndim(segments) else SEGMENT_PATTERNS[segments]
-    ring, sector = np.divmod(np.arange(n_rings * n_sectors), n_sectors)
-    width = np.full(len(ring), 360 / n_sectors)
-    return np.column_stack([sector * width, width, ring / n_rings, (ring + 1) / n_rings])
 
 
 def has_apertures(views: ViewStack) -> bool:

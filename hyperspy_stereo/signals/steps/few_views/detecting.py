@@ -8,10 +8,11 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.image.inputs.checks import finite_image, image_array
 from hyperspy_stereo.runtime.doubt_records import records_doubts
-from hyperspy_stereo.runtime.progress import stages
+from hyperspy_stereo.runtime.progress import shows_progress, stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
-from hyperspy_stereo.signals import checks
+from hyperspy_stereo.runtime.view_entries import SEGMENT_GEOMETRY, VOLUME, VOLUME_FRAME
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, as_map, detected, in_memory
@@ -20,7 +21,7 @@ from hyperspy_stereo.signals.steps.few_views.maps import map_with_volume
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.few_views.whole_scan import scan_of
 from hyperspy_stereo.signals.steps.segments import average_sides, with_same_contrast
-from hyperspy_stereo.signals.view_stack import SEGMENT_GEOMETRY, VOLUME, VOLUME_FRAME, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 STAGES = "Summing the views", "Detecting the cores"
 
@@ -51,7 +52,7 @@ class Detection:
 
     def run(self, show_progressbar: bool | None) -> ViewStack:
         """Return the map in memory."""
-        with one_blas_thread(), stages(STAGES, "Detected", checks.wanted(show_progressbar)) as job:
+        with one_blas_thread(), stages(STAGES, "Detected", shows_progress(show_progressbar)) as job:
             views = in_memory(self.views, False) if self.views._lazy else self.views
             job.begin("Detecting the cores")
             if self.band_azimuth is None:
@@ -77,8 +78,8 @@ class Detection:
         from hyperspy_stereo.lines.matching.trial import matches_precisely
 
         for image in views.data:
-            checks.image_array(image, "a view")
-            checks.finite_image(image, "a view")
+            image_array(image, "a view")
+            finite_image(image, "a view")
         if self.views._lazy:
             views = segment_geometry.check_for_lines(views)
         views = segment_geometry.with_true_polarity(views)

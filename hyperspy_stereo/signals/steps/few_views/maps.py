@@ -10,10 +10,11 @@ from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.view_entries import VOLUME, VOLUME_FRAME
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import as_map
-from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork

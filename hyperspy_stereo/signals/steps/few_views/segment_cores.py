@@ -7,19 +7,21 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.record.traced_record import ANGLES_MRAD
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine
+from hyperspy_stereo.image.inputs.checks import warn_if_constant
+from hyperspy_stereo.lines.detection.stacks.view_doubts import rows_without_strips
 from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.view_entries import APERTURES, RECORDED
+from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.rectified import inside_scan, rectified_frame, rectify_many
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
-from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
+from hyperspy_stereo.scan.segments.correction import warn_of_guessed_band
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import bears_text
 from hyperspy_stereo.signals.steps.few_views.apertures import has_apertures, read_apertures
-from hyperspy_stereo.signals.steps.few_views.segment_geometry import warn_of_guessed_band
-from hyperspy_stereo.signals.steps.lines.line_warnings import rows_without_strips
 from hyperspy_stereo.signals.steps.segments import stated_kikuchi_azimuth
-from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 DEFAULT_WEIGHTS = "segments-1"
 MIN_SIDE_PX = 32
@@ -47,7 +49,7 @@ def _is_like_training(views: ViewStack) -> bool:
         return False
     # Images may have pixels of any size, and cannot be binned to the right one without knowing it.
     has_scale = views._scan_shape() is not None or views._image_axes()[1] in METRES
-    min_angle, max_angle = light_field.ANGLES_MRAD
+    min_angle, max_angle = ANGLES_MRAD
     return has_scale and min_angle <= convergence_angle_of(views) <= max_angle
 
 
@@ -76,7 +78,7 @@ def detect_segment_cores(
 
     images = np.asarray(views._views_array())
     for image in images:
-        checks.warn_if_constant(image)
+        warn_if_constant(image)
     apertures, band_centre = read_apertures(views, azimuth)
     is_used = apertures.sum(axis=(1, 2)) > MIN_AREA
     is_alive = np.ptp(images, axis=(1, 2)) > 0

@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
 from hyperspy_stereo.geometry.points import check_thickness
+from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
 from hyperspy_stereo.lines.density import continued_lines
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
@@ -17,22 +18,22 @@ from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
-from hyperspy_stereo.lines.projected_length import (
+from hyperspy_stereo.lines.detection.stacks.stored_decisions import write_decisions
+from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel
+from hyperspy_stereo.lines.projected.length_errors import (
     estimate_hidden_length,
     estimate_length_error,
     measure_stray_contrast,
 )
-from hyperspy_stereo.plotting.annotated.counted_lines import Picture
+from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.runtime.doubt_records import doubts_of, name_subject, write_record
 from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
 from hyperspy_stereo.runtime.provenance import record_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals.results.projected import ProjectedLines, measure_lengths
 from hyperspy_stereo.signals.steps.detecting import as_map
-from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, check_dislocation_pixel
-from hyperspy_stereo.signals.steps.lines.decisions import write_decisions
+from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map
 from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view
-from hyperspy_stereo.signals.steps.settings.roi import Grid, describe_roi
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap

@@ -6,17 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.image.inputs.roi import mask_of_roi
 from hyperspy_stereo.image.ridge_detector import STRICT
-from hyperspy_stereo.lines.detection.area.valid_area import (
-    exclude_outside,
-    find_excluded_area,
-)
+from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, find_excluded_area
 from hyperspy_stereo.lines.detection.causes import Cause, from_removed, is_excluded
 from hyperspy_stereo.lines.detection.finding import Decisions, ImageLines
+from hyperspy_stereo.lines.detection.given_masks import check_probabilities
 from hyperspy_stereo.lines.detection.scale import choose_mask_scale
+from hyperspy_stereo.lines.detection.stacks.stored_decisions import read_decisions
 from hyperspy_stereo.signals.steps.detecting import bears_text
-from hyperspy_stereo.signals.steps.lines.decisions import read_decisions
-from hyperspy_stereo.signals.steps.settings.roi import mask_of_roi
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
@@ -69,18 +67,3 @@ def measure_foil_fraction(maps: DislocationMap) -> float:
     is_valid = ~np.any([is_excluded(causes_of_view(maps, n)) for n in range(maps.n_views)], axis=0)
     inside = maps._inside_scan()
     return float(np.mean(is_valid if inside is None else is_valid[inside]))
-
-
-def check_probabilities(array: np.ndarray) -> np.ndarray:
-    """Return the values of a map, with 0 for NaN; refuse what cannot be a probability."""
-    array = np.asarray(array)
-    if np.iscomplexobj(array) or array.dtype.kind not in "buif":
-        raise TypeError(f"a map of lines must contain real numbers, got dtype {array.dtype}.")
-    if np.isnan(array).any():
-        array = np.where(np.isnan(array), 0, array)
-    if array.size and (array.min() < 0 or array.max() > 1):
-        raise ValueError(
-            f"a map of lines must contain probabilities from 0 to 1, got {array.min():g} to "
-            f"{array.max():g}: give a mask to from_masks(), or call detect_dislocations()."
-        )
-    return array

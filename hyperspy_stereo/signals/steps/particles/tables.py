@@ -7,12 +7,7 @@ import numpy as np
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.overlap import common_rectangle
 from hyperspy_stereo.particles.detection.refocused import SpatialDetections
-from hyperspy_stereo.particles.profile import (
-    CONTOUR_POINTS,
-    OUTLINE,
-    Detections,
-    ParticleShape,
-)
+from hyperspy_stereo.particles.profile import CONTOUR_POINTS, OUTLINE, Detections, ParticleShape
 from hyperspy_stereo.signals.view_stack import ViewStack
 
 SHAPE = ("radius", "spread", "exponent", "blur", "sign")
@@ -106,12 +101,6 @@ def read_rows(maps: ViewStack) -> slice:
     edges = (np.asarray(rows) - 0.5 - before[1, 2]) / before[1, 1] + 0.5
     first, last = np.clip(np.sort(edges), 0, height)
     return slice(int(np.ceil(first - 1e-6)), int(last + 1e-6))
-
-
-def values_at(image: np.ndarray, positions: np.ndarray) -> np.ndarray:
-    """(N,) values of an image at the pixels nearest to positions (N, 2)."""
-    x, y = np.clip(np.round(positions).astype(int), 0, np.subtract(image.shape[::-1], 1)).T
-    return image[y, x]
 
 
 def valid_window(maps: ViewStack) -> tuple[int, int, int, int] | None:

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.image.inputs.checks import finite_image, image_array
 from hyperspy_stereo.image.noise.halves import split_noise
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.view_entries import RECORDED, VOLUME
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import OPTIONS, detected, in_memory
@@ -26,7 +27,7 @@ from hyperspy_stereo.signals.steps.few_views.detecting import (
 )
 from hyperspy_stereo.signals.steps.few_views.maps import area_in_whole_map
 from hyperspy_stereo.signals.steps.lines.view_lines import causes_of_view
-from hyperspy_stereo.signals.view_stack import RECORDED, VOLUME, ViewStack
+from hyperspy_stereo.signals.view_stack import ViewStack
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -113,8 +114,8 @@ class Recording:
         views = self.read().views
         images = np.asarray(views._views_array())
         for image in images:
-            checks.image_array(image, "a view")
-            checks.finite_image(image, "a view")
+            image_array(image, "a view")
+            finite_image(image, "a view")
         halves = split_noise(images, views._inside_scan())
         stacks = [views._deepcopy_with_new_data(half.reshape(views.data.shape)) for half in halves]
         for stack in stacks:

@@ -3,69 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.inputs.limits import check_size
 from hyperspy_stereo.lines.record.void_depths import VOIDING_DOUBTS
-from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+from hyperspy_stereo.lines.topology_score import CONTACT_PX, check_tolerance, pair_halves
 from hyperspy_stereo.runtime.doubt_records import doubts_of
 from hyperspy_stereo.runtime.doubts import collect_doubts
-from hyperspy_stereo.runtime.progress import stages
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.results.topology_score import CONTACT_PX, build_graph, check_tolerance
+from hyperspy_stereo.runtime.progress import announce, shows_progress, stages
+from hyperspy_stereo.runtime.view_entries import INCIDENCE
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
 from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
 from hyperspy_stereo.signals.time_series import for_each_frame
-from hyperspy_stereo.signals.view_stack import INCIDENCE, ViewStack
-from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
+from hyperspy_stereo.signals.view_stack import ViewStack
+from hyperspy_stereo.topology.halves import Halves
 from hyperspy_stereo.topology.networks import LineGraph
 from hyperspy_stereo.topology.results import ConditionRanking, NetworkTopology
 from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import SelfCheck, Source
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.results.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.time_series import MapSeries
 
 STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
 OF_WHOLE = "Reconstructing the whole"
-REASONS_FOR_NO_DEPTH = "unmatched", "low confidence"
 Limits = tuple[float, float] | None
 Score = NetworkTopology | ConditionRanking
-
-
-class Halves(NamedTuple):
-    """The lines of two halves, and the size of the pixels in which they were found."""
-
-    first: LineGraph
-    second: LineGraph
-    pixel_size: float
-    units: str
-    source: Source
-    placed_fraction: float = 1.0  # of the detected length, which has got a depth
-    self_check: SelfCheck | None = None
-
-    def score(self, tolerance: Tolerance | None) -> NetworkTopology:
-        """Compare the halves, by default within their own tolerance."""
-        if tolerance is None:
-            # Not the thickness of the foil: depths that have shrunk towards its middle would agree.
-            extent = np.mean([estimate_thickness(self.first), estimate_thickness(self.second)])
-            tolerance = choose_tolerance(self.pixel_size, float(extent))
-        agreement = Agreement.of_graphs(self.first, self.second, tolerance)
-        agreement = replace(agreement, placed_fraction=self.placed_fraction)
-        return NetworkTopology(
-            self.first,
-            self.second,
-            self.units,
-            agreement=agreement,
-            source=self.source,
-            self_check=self.self_check,
-        )
 
 
 def score_scan(
@@ -127,7 +95,7 @@ def _refuse_stack(is_stack: bool) -> None:
 
 def _halve_scan(scan: Diffraction4DStereo, show: bool | None) -> list[Halves]:
     scan_state.check_scan(scan)
-    with checks.clock("Reading the scan", show):
+    with announce("Reading the scan", show):
         scan._calibrate_for_views(False, show)
         recording = Recording.of_scan(scan)
     return _trace_halves(recording, show)
@@ -135,7 +103,7 @@ def _halve_scan(scan: Diffraction4DStereo, show: bool | None) -> list[Halves]:
 
 def _halve_views(views: ViewStack, show: bool | None) -> list[Halves]:
     views._check_images(1)
-    with checks.clock("Reading the views", show):
+    with announce("Reading the views", show):
         recording = Recording.of_views(views)
     return _trace_halves(recording, show)
 
@@ -146,7 +114,7 @@ def _halve_map(maps: ViewStack, show: bool | None) -> list[Halves]:
             f"topology_score() is for dislocations, and this is a {type(maps).__name__}: begin "
             "with detect_dislocations()."
         )
-    with checks.clock("Reading the views", show):
+    with announce("Reading the views", show):
         recording = Recording.of_map(maps)
     return _trace_halves(recording, show)
 
@@ -157,7 +125,7 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
     has_depths = views.n_views > 1 and views.metadata.has_item(INCIDENCE)
     results = []
     names = [*STAGES, OF_WHOLE] if has_depths else STAGES
-    with stages(names, "Reconstructed both halves", checks.wanted(show)) as job:
+    with stages(names, "Reconstructed both halves", shows_progress(show)) as job:
         recording = recording.read()
         for stage, half in zip(STAGES[1:], recording.split(), strict=True):
             job.begin(stage)
@@ -166,7 +134,7 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
                 results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
         if has_depths:
             job.begin(OF_WHOLE)
-            return [_pair_networks(*results)._replace(self_check=_check_whole(recording))]
+            return [pair_halves(*results)._replace(self_check=_check_whole(recording))]
     return [_pair_images(results, view) for view in range(views.n_views)]
 
 
@@ -186,18 +154,6 @@ def _check_whole(recording: Recording) -> SelfCheck:
     return SelfCheck(
         float(estimate), tuple(doubts.values()), is_void, record.get("quality", np.nan)
     )
-
-
-def _pair_networks(first: DislocationNetwork, second: DislocationNetwork) -> Halves:
-    # In heavy noise only the clearest lines get a depth, and those few would agree well.
-    placed = unplaced = 0.0
-    for network in (first, second):
-        lengths = network.rejected.set_index("reason")["length"]
-        placed += lengths.filter([CONFIRMED, UNCONFIRMED]).sum()
-        unplaced += lengths.filter(REASONS_FOR_NO_DEPTH).sum()
-    fraction = float(placed / (placed + unplaced)) if unplaced else 1.0
-    graphs = build_graph(first), build_graph(second)
-    return Halves(*graphs, first.pixel_size, first.units, Source.HALVES, fraction)
 
 
 def _pair_images(maps: Sequence[Any], view: int) -> Halves:

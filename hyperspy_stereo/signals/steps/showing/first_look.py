@@ -11,12 +11,12 @@ import numpy as np
 from matplotlib.figure import Figure
 from scipy import ndimage, stats
 
+from hyperspy_stereo.lines.record.scan_summary import scan_overview
 from hyperspy_stereo.plotting.report.calibration_chart import first_look_figure
 from hyperspy_stereo.plotting.style import shows_stills
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, projecting
-from hyperspy_stereo.signals.steps.overview import scan_overview
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 
 if TYPE_CHECKING:

@@ -1,0 +1,1 @@
+"""The frames in which columns are sought: their kind, their sums, and their doubts."""

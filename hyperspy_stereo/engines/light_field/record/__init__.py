@@ -1,0 +1,1 @@
+"""What traced lines keep of their light field."""

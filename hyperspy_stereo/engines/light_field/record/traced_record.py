@@ -1,0 +1,132 @@
+"""What traced lines record of their field and their quality, and the doubts that follow."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.engines.light_field.cores import (
+    FAULT,
+    MIN_FAULT_PROBABILITY,
+    OTHER_GRAIN,
+    VACUUM,
+    CoreVolume,
+    is_usable,
+)
+from hyperspy_stereo.engines.light_field.record.findings import findings_of, warnings_for
+from hyperspy_stereo.engines.light_field.record.quality import Quality, causes_of_poor_result
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.lines.record.field_map import FieldMap
+from hyperspy_stereo.lines.record.flat_depths import warn_if_traced_flat
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+
+MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
+MIN_ELECTRONS = 1000.0  # per position, in the disc
+
+
+def describe_traced(
+    network: LineSet, cores: CoreVolume, angle: float, bending: float
+) -> dict[str, Any]:
+    """Give lines the map of their field; warn of what else it shows, and return its record."""
+    if cores.regions is not None:
+        _describe_field(network, cores, angle)
+    findings = findings_of(cores, float(bending))
+    for message in warnings_for(findings):
+        report_doubt(message, ImageQualityWarning)
+    return {"findings": findings} if findings else {}
+
+
+def judge_traced(
+    network: LineSet, cores: CoreVolume, angle: float, quality: Quality, has_scan: bool
+) -> dict[str, Any]:
+    """Return the record of the thickness and the quality of some lines, and warn if it is poor."""
+    thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
+    record: dict[str, Any] = {
+        "thickness": thickness,
+        "thickness_error": cores.thickness_error * thickness,
+        "length_error": cores.calibration.length_error,
+    }
+    record |= quality.to_record()
+    causes = causes_of_poor_result(cores, quality)
+    # Segments seldom reach what is asked of a whole scan.
+    if quality.is_poor and not cores.n_segments:
+        report_doubt(
+            f"Much of the visible length may be missing, or at a wrong depth. {' '.join(causes)}",
+            ImageQualityWarning,
+            DoubtCode.POORLY_TRACED,
+        )
+    warn_if_traced_flat(has_scan, quality.recall, cores.n_segments, causes)
+    if cores.is_mirrored:
+        report_doubt(
+            "The depths may be mirrored: by their contrast, the lines nearest to the source "
+            "lie at the exit surface. Reconstruct with the other defocus_sign, or rotate by "
+            "180° more.",
+            CalibrationWarning,
+            DoubtCode.DEPTHS_MIRRORED,
+        )
+    return record
+
+
+def warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) -> None:
+    """Warn of a dose, a step or a semi-angle (mrad) for which the U-Net was not trained."""
+    reasons = []
+    if cores.electrons < MIN_ELECTRONS:
+        reasons.append(
+            f"The dose is low: the noise is that of about {cores.electrons:.0f} electrons per "
+            "position, and faint lines will be missed. Raise the dwell time or the probe current "
+            "to 10,000 or more, or bin the scan."
+        )
+    if step_nm > MAX_STEP_NM:
+        reasons.append(
+            f"The scan step is {step_nm:.3g} nm, and the U-Net was trained on 1 to 8 nm: the "
+            "parallax is a small fraction of a pixel. Scan with a finer step."
+        )
+    if not ANGLES_MRAD[0] <= angle <= ANGLES_MRAD[1]:
+        reason = (
+            f"The convergence semi-angle is {angle:.3g} mrad, and the U-Net was trained on 20 "
+            "to 100 mrad. Choose a condenser aperture in that range."
+        )
+        if angle < ANGLES_MRAD[0]:
+            reason += (
+                " Under so small a probe the lines are seen, but their depths are hardly better "
+                "than a guess. If it cannot be widened, tilt the specimen and use a StereoPair."
+            )
+        reasons.append(reason)
+    for reason in reasons:
+        report_doubt(reason, ImageQualityWarning)
+
+
+def _describe_field(network: LineSet, cores: CoreVolume, angle: float) -> None:
+    """Give lines the map of where they were looked for."""
+    geometry, unit = network.view_geometry, _thickness_per_px(network, cores, angle)
+    assert cores.regions is not None
+    shape = geometry.scan_shape or geometry.image_shape
+    assert shape is not None
+    positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
+    if geometry.scan_shape is not None:
+        positions = apply_affine(invert_affine(network.to_scan), positions)
+    x, y = cores.voxels_at(positions).T
+    nearest = ndimage.distance_transform_edt(~cores.inside, None, False, True)
+
+    def in_scan(image: np.ndarray) -> np.ndarray:
+        values = ndimage.map_coordinates(image[*nearest], [y, x], order=1, mode="nearest")
+        return values.reshape(shape)
+
+    regions = np.array([in_scan(region) for region in cores.regions])
+    thickness = unit * in_scan(cores.faces[1] - cores.faces[0]).clip(0)
+    is_left_out, is_vacuum = ~is_usable(regions), regions[VACUUM] > regions[OTHER_GRAIN]
+    thickness[is_left_out] = np.nan
+    left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
+    is_faulted = regions[FAULT] > MIN_FAULT_PROBABILITY
+    network.field_map = FieldMap(*left_out, is_faulted, thickness.astype(np.float32))
+    network.foil_fraction = cores.searched_fraction
+
+
+def _thickness_per_px(network: LineSet, cores: CoreVolume, angle: float) -> float:
+    """Return the thickness, in the unit of the lines, for each px of parallax between the faces."""
+    depth_per_px = cores.binning * network.pixel_size / np.tan(angle / 1000)
+    return float(cores.calibration.thickness_factor * depth_per_px)

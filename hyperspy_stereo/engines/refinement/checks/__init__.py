@@ -1,0 +1,1 @@
+"""What the fit of one scan confirms, corrects or contradicts."""

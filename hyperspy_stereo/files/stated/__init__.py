@@ -1,0 +1,1 @@
+"""What the metadata of recordings state, whichever program has written them."""

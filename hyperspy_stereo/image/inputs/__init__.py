@@ -1,0 +1,1 @@
+"""Images, regions and modes as users give them, checked and made regular."""

@@ -1,0 +1,69 @@
+"""The files of the lines of one micrograph: an archive of all, and a table of the lines."""
+
+from __future__ import annotations
+
+import io
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.paths import check_format, path_to_read, whole_file
+from hyperspy_stereo.files.tables import inert_json
+from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.projected.picture import Picture
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
+
+FORMAT, VERSION = "hyperspy_stereo projected lines", 2
+LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
+SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
+SCALARS += ["hidden_length", "length_error", "dislocation_index"]  # which version 1 lacks
+
+
+def write_archive(result: ProjectedLines, path: Path) -> Path:
+    """Write all of a result to a ``.npz`` file."""
+    kinds.PROJECTED_LINES.check_target(path)
+    description = {"format": FORMAT, "version": VERSION}
+    description |= {name: getattr(result, name) for name in SCALARS}
+    arrays: dict[str, Any] = {}
+    for name in LINES:
+        lines = getattr(result, name)
+        arrays[name] = np.vstack([np.zeros((0, 2)), *lines])
+        arrays[f"sizes_of_{name}"] = np.array([len(line) for line in lines], int)
+    if result.picture is not None:
+        arrays |= result.picture._asdict()
+    with io.BytesIO() as buffer:
+        np.savez_compressed(buffer, metadata=json.dumps(description), **arrays)
+        return write_file(path, buffer.getvalue())
+
+
+def read_archive(path: str | Path) -> dict[str, Any]:
+    """Return the fields of the result in a ``.npz`` file."""
+    path, _ = path_to_read(path, (".npz",))
+    with whole_file(path, "file of projected lines"), np.load(path) as archive:
+        description = json.loads(str(archive["metadata"]))
+        check_format(description, FORMAT, VERSION)
+        fields = {name: description[name] for name in description.keys() & SCALARS}
+        for name in archive.keys() & LINES:
+            fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
+        if "grey" in archive:
+            sizes = int(archive["binning"]), float(archive["pixel_size"])
+            axes = [tuple(archive[key].tolist()) for key in ("origin", "signs") if key in archive]
+            fields["picture"] = Picture(archive["grey"], archive["is_valid"], *sizes, *axes)
+        return fields
+
+
+def write_table(result: ProjectedLines, path: Path) -> Path:
+    """Write the table of the lines to a ``.csv`` file, below the figures as comments."""
+    kinds.PROJECTED_LINES.check_target(path)
+    figures: dict[str, Any] = {"format": FORMAT, "units": result.units}
+    names = ["area", "total_length", "removed_length", "unsure_length", "hidden_length"]
+    if result._has_thickness:
+        names += ["thickness", "thickness_error", "density", "density_error", "density_units"]
+    figures |= {name: getattr(result, name) for name in [*names, "is_checked"]}
+    comments = "".join(f"# {name}: {inert_json(value)}\n" for name, value in figures.items())
+    return write_file(path, comments + result.table().to_csv(index=False, lineterminator="\n"))
