@@ -118,7 +118,7 @@ def _is_result_table(path: Path) -> bool:
 
 def _is_evidence_table(path: Path) -> bool:
     """Recognise it by its first columns, which in LaTeX a comment names."""
-    return re.match(r"\W*line\W+burgers\W+probability", _head(path)) is not None
+    return re.match(r"\W*line\W+(name\W+)?burgers\W+probability", _head(path)) is not None
 
 
 def _is_configuration(path: Path) -> bool:

@@ -28,6 +28,8 @@ from hyperspy_stereo.scan.rectified import inside_scan
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
+NOT_CHOSEN = "not chosen"  # the reason why `keep_only` has taken lines out
+
 
 @dataclass(frozen=True)
 class GapLimits:
@@ -109,7 +111,7 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
         volume *= network.series.shared_fraction * SeriesMetadata(network).chosen_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
-    if counts_other_grain(network):
+    if counts_other_grain(network) or is_selection(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (measured := measured_thickness(network)) is not None:
@@ -122,6 +124,11 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
     if network.foil_thickness_error is None and has_void_depths(network):
         error = max(error, MIN_THICKNESS_ERROR * thickness)
     return float(volume), float(error / thickness)
+
+
+def is_selection(network: LineSet) -> bool:
+    """Return whether only some lines of a foil were picked, which tell nothing of its density."""
+    return NOT_CHOSEN in network._rejected
 
 
 def counts_other_grain(network: LineSet) -> bool:

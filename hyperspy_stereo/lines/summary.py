@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.density import (
     has_fitted_faces,
     has_fitted_thickness,
     has_measured_volume,
+    is_selection,
     sampling_error,
     searched_volume,
     shows_thickness,
@@ -71,6 +72,7 @@ CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
 ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
+ONLY_CHOSEN = "none, as these are only the chosen lines of the foil"
 U_NET_FACES = "as the U-Net sees the surfaces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 # What voids the depths, and with them all estimates of their accuracy.
@@ -143,7 +145,9 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         ]
     else:
         figures += small_loops
-    if counts_other_grain(network):
+    if is_selection(network):
+        figures.append(("density", ONLY_CHOSEN))
+    elif counts_other_grain(network):
         figures.append(("density", ASK_FOR_GRAIN))
     elif not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
@@ -210,6 +214,8 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
+    if is_selection(network):
+        return [*figures, ("density", ONLY_CHOSEN)]
     if counts_other_grain(network):
         return [*figures, ("density", ASK_FOR_GRAIN)]
     if np.isnan(network.density):

@@ -15,7 +15,13 @@ from numpy.typing import ArrayLike
 from scipy.spatial import KDTree
 
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
-from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, colour_limits, literal
+from hyperspy_stereo.plotting.style import (
+    OKABE_ITO,
+    PaperFigure,
+    chart_axes,
+    colour_limits,
+    literal,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.columns.mixture import Mixture
@@ -57,7 +63,7 @@ def plot_columns(
 
 def plot_mixture(cross_section: np.ndarray, mixtures: list[Mixture], components: int) -> Figure:
     """Draw the histogram with the mixture of so many components, and the criterion of all."""
-    figure = plt.figure(figsize=(9, 3.4), layout="constrained")
+    figure = plt.figure(figsize=(9, 3.4), layout="constrained", FigureClass=PaperFigure)
     left, right = figure.subplots(1, 2, width_ratios=(3, 2))
     mixture = mixtures[components - 1]
     bins = max(4 * components, 20)

@@ -26,6 +26,7 @@ from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
     EYES,
     OKABE_ITO,
+    PaperFigure,
     chart_axes,
     colour_limits,
     either_spelling,
@@ -170,7 +171,7 @@ def plot_views(views: ArrayLike, titles: Sequence[str], pixel_size: float, units
     images = np.asarray(views)
     count, rows, columns = images.shape
     size = (9.0, min(9.0 / count * rows / columns, 6.0) + 0.3)
-    figure = plt.figure(figsize=size, layout="constrained")
+    figure = plt.figure(figsize=size, layout="constrained", FigureClass=PaperFigure)
     axes = figure.subplots(1, count, sharex=True, sharey=True, squeeze=False)[0]
     colours = EYES if count == 2 else ["black"] * count
     for ax, image, title, colour in zip(axes, images, titles, colours, strict=True):

@@ -13,7 +13,7 @@ from matplotlib.colors import to_rgba
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
-from hyperspy_stereo.plotting.style import OKABE_ITO
+from hyperspy_stereo.plotting.style import OKABE_ITO, PaperFigure
 from hyperspy_stereo.runtime.progress import announce
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ def plot_stereogram(
             "there are no lines to draw: those with fewer than 4 points have no direction."
         )
     if ax is None:
-        figure = plt.figure(figsize=(6, 6), layout="constrained")
+        figure = plt.figure(figsize=(6, 6), layout="constrained", FigureClass=PaperFigure)
         ax = figure.add_subplot(projection="stereographic")
     elif ax.name != "stereographic":
         raise ValueError(

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import io
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from pathlib import Path
+from typing import Any, Final, ParamSpec, TypeVar
 
 import matplotlib.pyplot as plt
 import numpy as np
@@ -35,6 +37,8 @@ EYES = (OKABE_ITO["vermilion"], OKABE_ITO["sky"])
 KIKUCHI = OKABE_ITO["orange"]
 COLUMN_INCH = 3.35  # width of a column of a journal
 SELECTED = "#C8006E"  # in none of the colour maps
+VECTOR_FORMATS = "pdf", "eps", "ps", "svg"
+TRUETYPE: Final = 42  # matplotlib's default is Type 3
 
 
 def shows_stills() -> bool:
@@ -42,7 +46,25 @@ def shows_stills() -> bool:
     return "inline" in plt.get_backend()
 
 
-class CellFigure(Figure):
+class PaperFigure(Figure):
+    """A figure whose PDF, EPS or SVG has all pixels of its images, and fonts that journals take."""
+
+    def savefig(self, fname: Any, **options: Any) -> None:
+        """Save the figure as matplotlib does."""
+        suffix = Path(fname).suffix[1:] if isinstance(fname, str | Path) else ""
+        is_vector = (options.get("format") or suffix).lower() in VECTOR_FORMATS
+        images = [image for ax in self.axes for image in ax.images] if is_vector else []
+        with (
+            ExitStack() as restore,
+            plt.rc_context({"pdf.fonttype": TRUETYPE, "ps.fonttype": TRUETYPE}),
+        ):
+            for image in images:
+                restore.callback(image.set_interpolation, image.get_interpolation())
+                image.set_interpolation("none")  # any other resamples it to the dpi of the figure
+            super().savefig(fname, **options)
+
+
+class CellFigure(PaperFigure):
     """A pyplot figure that a notebook shows once, also when it is the result of its cell."""
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
@@ -109,7 +131,7 @@ def png_of(figure: Figure, **options: Any) -> bytes:
 
 def chart_axes(ax: Axes | None, width: float, height: float, layout: str = "constrained") -> Axes:
     """The given axes, or those of a new pyplot figure; size in inches."""
-    return ax or plt.subplots(figsize=(width, height), layout=layout)[1]
+    return ax or plt.subplots(figsize=(width, height), layout=layout, FigureClass=PaperFigure)[1]
 
 
 def colour_limits(values: np.ndarray, clipped: float = 0.0) -> tuple[float, float]:

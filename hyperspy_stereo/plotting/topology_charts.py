@@ -14,7 +14,7 @@ from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey
-from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, chart_axes, literal
+from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, PaperFigure, chart_axes, literal
 from hyperspy_stereo.topology.verdict import Source, list_differences, name_kinds
 
 if TYPE_CHECKING:
@@ -84,7 +84,7 @@ def plot_topology_score(score: TopologyScore) -> Figure:
     best = int(score.ranking[0]) if count > 1 else -1
     heights = [*([] if images is None else [1.5]), 1.5, 2.7, 2.7, 1.7]
     size = (max(1.6 * count + 1.6, 5.0), sum(heights) + 0.9)
-    figure = plt.figure(figsize=size, layout="constrained")
+    figure = plt.figure(figsize=size, layout="constrained", FigureClass=PaperFigure)
     grid = figure.add_gridspec(len(heights), count, height_ratios=heights)
     for column, label in enumerate(score.labels):
         axes = [figure.add_subplot(grid[row, column]) for row in range(len(heights) - 3)]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from collections.abc import Sequence
+from typing import Any, Self
 
 import numpy as np
 from numpy.typing import ArrayLike
@@ -13,52 +13,37 @@ from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
 from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel, Tool
+from hyperspy_stereo.widgets.editing.correction_panel import Code, CorrectionPanel
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.stored_lines import are_same_lines
 
-AnyEditor = TypeVar("AnyEditor", bound="Editor")
-
-
-class Step(NamedTuple):
-    """An edit in code and words, the lines before it, and those after the last one by hand."""
-
-    edit: Edit
-    description: str
-    before: DislocationNetwork
-    by_hand_before: DislocationNetwork
-
 
 class Editor(CorrectionPanel):
-    """Base of the panels that correct lines. Each of its `_tools` is a method of that name."""
+    """Base of the panels that correct a network, whose `lines` are their state."""
 
-    _tools: ClassVar[Mapping[str, Tool]]
+    lines: DislocationNetwork
 
     def __init__(self, lines: DislocationNetwork, maker: str, scan_index: int = 0) -> None:
-        super().__init__()
-        self.lines = lines
+        super().__init__(lines, maker)
         self._scan_index = scan_index  # within a series, of the scan that positions are in
-        self._maker = maker
-        self._edits: list[Edit] = []
-        self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
-        self._made: list[Step] = []  # the edits that this editor has carried out itself
-        self._undone: list[tuple[Step, DislocationNetwork]] = []  # each with the lines after it
         self._start = lines
         # The refinements of one scan are not stored but repeated, so that they follow the crystal.
-        self._corrected_by_hand = lines
         self._fits: dict[int, DislocationNetwork] = {}  # as in `Corrections`
         self._n_final = 0  # edits whose result is known only from the file
         self._why_final = ""
         self._needs_file = False  # whether the edits would give other lines without it
-        self._file: EditFile | None = None
+
+    @property
+    def _state(self) -> DislocationNetwork:
+        return self.lines
+
+    @_state.setter
+    def _state(self, lines: DislocationNetwork) -> None:
+        self.lines = lines
 
     def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
         """Go on with the corrections of a file, which may not be of the `given` lines."""
-        for edit in [*saved.edits, *saved.later]:
-            if edit.tool not in self._tools or not self._tools[edit.tool].takes(
-                len(edit.positions)
-            ):
-                raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
+        self._check_tools([*saved.edits, *saved.later], file)
         self._fits = dict(saved.fits)
         if saved.corrected is None:
             refusals = self._repeat(saved.edits)
@@ -76,7 +61,7 @@ class Editor(CorrectionPanel):
         report_doubts(of_file)
         add_doubts(self.lines, "edit", of_file)
         self._fits = {n: each for n, each in self._fits.items() if n < len(self._edits)}
-        self._file = file
+        self._file, self._taken_up = file, list(self._edits)
         self._needs_file |= saved.start is not given
         if not saved.edits and not saved.later:
             self._keep([], self._start)
@@ -118,41 +103,24 @@ class Editor(CorrectionPanel):
         self._why_final = refusals[0] if refusals else "They give other lines than they did."
         self._refresh()
 
-    def undo(self: AnyEditor) -> AnyEditor:
+    def undo(self) -> Self:
         """Undo the last correction."""
-        if not self._edits:
-            raise ValueError("There is nothing to undo.")
-        if len(self._edits) == self._n_final:
+        if 0 < len(self._edits) == self._n_final:
             raise ValueError(
                 "These lines are those of the file. Its steps cannot be undone, because they "
                 f"cannot be repeated. {self._why_final}"
             )
-        self._keep(self._edits[:-1], self._made[-1].by_hand_before)
+        super().undo()
         self._fits.pop(len(self._edits), None)
-        step = self._made.pop()
-        self._undone.append((step, self.lines))
-        self._outcome = f"Undone: {step.description}"
-        self.lines = step.before
-        self._refresh()
-        return self
-
-    def redo(self: AnyEditor) -> AnyEditor:
-        """Make the correction again that was undone last."""
-        if not self._undone:
-            raise ValueError("There is nothing to redo.")
-        step, lines = self._undone[-1]
-        self._go_on(step.edit, step.description, lines)
-        self._undone.pop()
-        self._refresh()
         return self
 
     def _changed(
-        self: AnyEditor,
+        self,
         tool: str,
         lines: DislocationNetwork,
         *positions: ArrayLike,
         **details: Any,
-    ) -> AnyEditor:
+    ) -> Self:
         """Go on with the `lines` that a tool has made; the `details` are those of its `Edit`."""
         plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
         edit = Edit(tool, plain_positions, self._scan_index, **details)
@@ -171,16 +139,11 @@ class Editor(CorrectionPanel):
         return edit.code
 
     def _go_on(self, edit: Edit, description: str, lines: DislocationNetwork) -> None:
-        step = Step(edit, description, self.lines, self._corrected_by_hand)
         if not edit.positions and lines.series is not None:
             self._fits[len(self._edits)] = lines
-        self._keep([*self._edits, edit], lines if edit.positions else self._corrected_by_hand)
-        self._made.append(step)
-        self._outcome = description
-        self.lines = lines
+        super()._go_on(edit, description, lines)
 
     def _keep(self, edits: list[Edit], by_hand: DislocationNetwork) -> None:
-        """Write the corrections first: one that is shown is then never lost."""
         if self._file is not None:
             n_made = max((n for n, edit in enumerate(edits, 1) if edit.positions), default=0)
             later = [*edits[n_made:], *self._unused]
@@ -190,7 +153,7 @@ class Editor(CorrectionPanel):
                 if n in self._fits and not edit.positions
             }
             self._file.write(Corrections(self._start, edits[:n_made], by_hand, later, fits=fits))
-        self._edits, self._corrected_by_hand = edits, by_hand
+        super()._keep(edits, by_hand)
 
     def _uses_of(self, tool: str) -> list[tuple[DislocationNetwork, np.ndarray]]:
         """Return for each use of a tool the lines before it, and its first position."""
@@ -199,22 +162,13 @@ class Editor(CorrectionPanel):
         return [(step.before, np.array(step.edit.positions[0])) for step in uses]
 
     @property
-    def history(self) -> list[str]:
-        """The calls made so far."""
-        return [edit.code for edit in self._edits]
-
-    @property
     def code(self) -> str:
         """Code that repeats the corrections."""
         if self._file is not None and self._needs_file:
             call = self._maker.removesuffix(")")
             separator = "" if call.endswith("(") else ", "
-            return f"editor = {call}{separator}path={str(self._file.path)!r})"
-        return "\n".join([f"editor = {self._maker}", *self._script()])
-
-    def _script(self) -> list[str]:
-        """Return the calls that lead from the given lines to the present ones."""
-        return self.history
+            return Code(f"editor = {call}{separator}path={str(self._file.path)!r})")
+        return super().code
 
     def _describe_state(self) -> str:
         return f"{self.lines.n_lines} lines. {self._outcome}"

@@ -22,7 +22,7 @@ from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.cell_output import in_red
 from hyperspy_stereo.widgets.editing.correction_panel import Tool
-from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
 from hyperspy_stereo.widgets.editor import Editor
 
@@ -77,7 +77,6 @@ class LineEditor(Editor):
         saved = Corrections(lines) if file is None else file.corrections_for(lines, views.images[0])
         super().__init__(saved.start, maker)
         self._pair, self._views = pair, views
-        self._clicks: list[tuple[float, float]] = []
         self._shown_view = 0
         self._canvas = EditorCanvas(views.images, lines.pixel_size, lines.units)
         self.figure = self._canvas.figure
@@ -143,6 +142,10 @@ class LineEditor(Editor):
         lines.provenance = self.lines.provenance
         return super()._changed(tool, lines, *positions, **details)
 
+    def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
+        change = lines.total_length / (self.lines.total_length or np.inf) - 1
+        return f"{edit.tool.capitalize()}: {change:+.0%} in length."
+
     # Results ---------------------------------------------------------------------------------
 
     @property
@@ -175,7 +178,7 @@ class LineEditor(Editor):
 
     # Notebook --------------------------------------------------------------------------------
 
-    def _assemble(self) -> Any:
+    def _build_widgets(self) -> Any:
         self._tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in TOOLS],
             tooltips=[text for text, _ in TOOLS.values()],
@@ -194,7 +197,7 @@ class LineEditor(Editor):
         scene = widgets.Box([self._view.figure], layout={"margin": "0 0 0 8px", "width": "400px"})
         # On a narrow page the 3D view wraps to the next row.
         wrapping = {"flex_flow": "row wrap"}
-        pictures = widgets.HBox([self._canvas.live(self._clicked), scene], layout=wrapping)
+        pictures = widgets.HBox([self._canvas.live(self._click_once), scene], layout=wrapping)
         tools = widgets.HBox([self._tool, *buttons], layout=wrapping)
         return widgets.VBox([tools, pictures, self._status])
 
@@ -208,7 +211,10 @@ class LineEditor(Editor):
         self._refresh()
         self._status.value = TOOLS[self._tool.value].hint
 
-    def _clicked(self, position: tuple[float, float]) -> None:
+    def _toggle_overlay(self) -> None:
+        self._canvas.toggle_overlay()
+
+    def _click(self, position: tuple[float, float]) -> None:
         if self._shown_view:
             self._status.value = in_red("Corrections are made in the left view: switch back to it.")
             return

@@ -17,6 +17,7 @@ editor = draw_map().edit("one_image_edits.json", thickness=100)
 editor
 """
 RESULT = "print(json.dumps([len(editor.lines.lines), editor.lines.density, len(editor.history)]))"
+PRESS = "print(json.dumps(editor._canvas._press is not None))"
 WHOLE = f"{IMAGE}.closest('.jp-OutputArea-output')"
 
 
@@ -26,7 +27,7 @@ def click(page, position):
 
 def open_editor(lab, browser, name):
     page = browser.page(LAPTOP)
-    lab.open(page, [EDITOR, RESULT], name)
+    lab.open(page, [EDITOR, RESULT, PRESS], name)
     page.ask("jupyterapp.shell.activateById('filebrowser')")  # which leaves the least room
     run(page, 0, 180)
     page.until(f"{IMAGE}?.clientWidth > 500 && {WHOLE}.scrollWidth <= {WHOLE}.clientWidth")
@@ -58,5 +59,11 @@ def test_a_mark_and_a_polygon_give_a_density_that_outlives_the_kernel(lab, brows
 
     page = open_editor(lab, browser, "one_image_reopened.ipynb")
     assert printed(page, 1) == result
+
+    page.ask(f"{WHOLE}.scrollIntoView({{block: 'center'}})")
+    settled(page, page.box(IMAGE))
+    page.drag(on_screen(page, IMAGE), on_screen(page, IMAGE, (1.02, 0.5)))
+    settled(page, page.box(IMAGE))
+    assert not printed(page, 2), "a drag goes on after it has left the image"
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()

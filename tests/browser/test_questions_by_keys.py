@@ -1,5 +1,7 @@
 """A figure goes from clicked points to answers by keys, and its lines are sorted by the mouse."""
 
+import time
+
 import pytest
 from headless_chromium import settled
 from inspector_page import IMAGE, LAPTOP, NOTEBOOK, WHOLE, on_screen, press, wait_for_text
@@ -25,7 +27,7 @@ pane = editor._panel.image
 x, y = pane.ax.transData.transform(pane._paths[0][len(pane._paths[0]) // 2]) / pane.figure.bbox.size
 print(json.dumps([x, 1 - y]))
 """
-MARKER = "document.querySelector('.stereo-keys .jupyter-matplotlib-canvas-div')"
+MARKER = "document.querySelector('.stereo-questions .jupyter-matplotlib-canvas-div')"
 QUESTIONS = "[...document.querySelectorAll('button')].find(b => b.innerText.includes('Questions'))"
 
 
@@ -42,8 +44,10 @@ def page(lab, browser):
 
 
 def type_key(page, key):
+    time.sleep(0.3)  # a quicker key is taken for a slip of the finger
+    code = ord(key.upper())  # which JupyterLab reads
     for kind in ("keyDown", "keyUp"):
-        page.send("Input.dispatchKeyEvent", type=kind, key=key)
+        page.send("Input.dispatchKeyEvent", type=kind, key=key, windowsVirtualKeyCode=code)
 
 
 def check_height(page, picture):
@@ -61,7 +65,7 @@ def test_points_are_asked_for_first_and_then_keys_answer(page, pictures):
         wait_for_text(page, f"Now click point {number}")
         page.click(on_screen(page, MARKER, pair[1]))
         wait_for_text(page, f"Click point {number + 1}" if number < 3 else "3 points register")
-    press(page, "Register (R)")
+    type_key(page, "r")
     wait_for_text(page, "Is line", 180)
     check_height(page, pictures / "question.png")
 
@@ -69,6 +73,19 @@ def test_points_are_asked_for_first_and_then_keys_answer(page, pictures):
     wait_for_text(page, "Is line A visible")
     type_key(page, "v")
     wait_for_text(page, "Marked line A as visible")
+
+
+def test_no_key_reaches_the_notebook_and_undo_asks_again(page):
+    n_cells = page.ask("book.content.widgets.length")
+    page.click(on_screen(page, IMAGE, (0.02, 0.02)))
+    type_key(page, "z")
+    wait_for_text(page, "Undone: Marked line A as visible")
+    wait_for_text(page, "Is line A visible")
+    for key in "ab":  # with which the notebook inserts cells
+        type_key(page, key)
+    type_key(page, "v")
+    wait_for_text(page, "Marked line A as visible")
+    assert page.ask("book.content.widgets.length") == n_cells
 
 
 def test_a_polygon_and_a_mark_take_lines_away(page, pictures):

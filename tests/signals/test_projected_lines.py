@@ -38,6 +38,22 @@ def test_the_figure_has_vector_lines_a_legend_and_a_scale_bar(corrected):
     assert [line.get_gid() for line in draw_map().plot_overlay(figsize=(4, 3)).lines] == ["counted"]
 
 
+def test_a_pdf_has_all_pixels_and_truetype_fonts(corrected, tmp_path):
+    ax = corrected.plot(figsize=(1.5, 1.5), removed=False)
+    assert [line.get_gid() for line in ax.lines] == ["counted"]
+    ax.figure.savefig(tmp_path / "lines.pdf")
+    content = (tmp_path / "lines.pdf").read_bytes()
+    assert b"/Type3" not in content and b"/FontFile2" in content
+    assert f"/Width {draw_image().data.shape[1]}".encode() in content
+
+
+def test_editors_are_pooled_with_their_corrections():
+    editors = [draw_map(seed=seed).edit(thickness=100) for seed in (0, 1)]
+    editors[0].delete(ON_FALSE)
+    densities = [editor.lines.density for editor in editors]
+    assert ProjectedLines.pool(editors).density[:2].tolist() == densities
+
+
 def test_a_saved_result_is_whole(corrected, tmp_path):
     loaded = hyperspy_stereo.load(corrected.save(tmp_path / "lines.npz"))
     assert (loaded.density, loaded.density_error) == (corrected.density, corrected.density_error)
@@ -50,7 +66,9 @@ def test_a_saved_result_is_whole(corrected, tmp_path):
 
 def test_a_table_is_saved_and_no_other_file_is_replaced(corrected, tmp_path):
     path = corrected.save(corrected.save(tmp_path / "lines.csv"))
-    assert len(pd.read_csv(path, comment="#")) == len(corrected.table())
+    table = pd.read_csv(path)
+    assert len(table) == len(corrected.table())
+    assert table.density.tolist() == pytest.approx([corrected.density] * len(table))
     with pytest.raises(ValueError, match=r"\.npz"):
         hyperspy_stereo.load(path)
     path.write_text("notes\n")

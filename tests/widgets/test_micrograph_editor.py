@@ -1,9 +1,11 @@
 """The editor of one image: marks spread, polygons choose the area, and nothing is lost."""
 
 import json
+from contextlib import suppress
 
 import numpy as np
 import pytest
+from pandas.testing import assert_frame_equal
 
 from hyperspy_stereo import AlignmentWarning, DislocationMap, Micrograph
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
@@ -120,6 +122,73 @@ def test_a_polyline_and_an_ellipse_add_their_length_once(editor):
         editor.loop((190, 225), (150, 225), (170, 235))
     editor.delete((120, 30)).delete((170, 215)).draw((141, 81), (224, 81))  # on a detected line
     assert editor.lines.total_length == pytest.approx(length, rel=0.01)
+
+
+def test_a_drawn_line_counts_once_and_only_in_the_valid_area(editor):
+    length = editor.lines.total_length
+    editor.delete(ON_FALSE).draw((141, 81), (224, 81)).accept(ON_FALSE)
+    assert editor.lines.total_length == pytest.approx(length, rel=0.01)
+    editor.exclude((110, -1), (130, -1), (130, 30), (110, 30)).draw((120, 10), (120, 50))
+    assert editor.lines.total_length - length == pytest.approx(PIXEL_NM * 20, abs=0.01 * length)
+    assert editor.reject((120, 40)).lines.total_length == pytest.approx(length, rel=0.01)
+
+
+def test_a_double_click_makes_one_correction(editor):
+    assert editor.widget is not None
+    editor._tool.value = "delete"
+    editor._click_once(ON_FALSE)
+    editor._click_once(ON_FALSE)
+    assert len(editor.history) == 1 and "Delete" in editor._status.value
+
+
+def test_undo_and_escape_act_on_an_open_polygon_first(editor):
+    assert editor.delete(ON_TRUE).widget is not None
+    editor._tool.value = "keep"
+    for position in [(20, 20), (100, 20), (100, 100)]:
+        editor._click(position)
+    editor._press_key("z")
+    assert (len(editor._clicks), len(editor.history)) == (2, 1)
+    editor._press_key("escape")
+    assert (len(editor._clicks), len(editor.history)) == (0, 1)
+    editor._press_key("z")
+    assert editor.history == []
+
+
+def test_a_key_hides_the_lines(editor):
+    assert editor.widget is not None
+    editor._press_key("h")
+    assert not any(line.get_visible() for line in editor._canvas.ax.lines)
+
+
+def test_a_thickness_in_place_of_the_file_is_refused(maps):
+    with pytest.raises(TypeError, match="thickness=150"):
+        maps.edit(150)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(5))
+def test_random_corrections_replay_twice_and_are_undone(maps, tmp_path, seed):
+    rng = np.random.default_rng(seed)
+    editor = maps.edit(tmp_path / "edits.json", thickness=100)
+    start = editor.lines.table()
+    on_lines = np.vstack(editor.lines.picture.to_pixels(editor.lines.lines))
+    n_positions = {"reject": 1, "accept": 1, "delete": 1, "exclude": 3, "draw": 2, "loop": 3}
+    for tool in rng.choice([*n_positions, "undo", "redo"], 20):
+        positions = rng.choice(on_lines, n_positions.get(tool, 0)).round(1)
+        with suppress(ValueError):  # as for a click on a line that is gone
+            getattr(editor, tool)(*positions)
+    assert len(editor.history) > 2
+    corrected = editor.lines.table()
+    for _ in range(2):
+        reopened = maps.edit(tmp_path / "edits.json", thickness=100)
+        exec("\n".join(editor.history), {"editor": reopened})
+        assert_frame_equal(reopened.lines.table(), corrected)
+        names = {"maps": maps}
+        exec(editor.code, names)
+        assert_frame_equal(names["editor"].lines.table(), corrected)
+    while reopened.history:
+        reopened.undo()
+    assert_frame_equal(reopened.lines.table(), start)
 
 
 @pytest.mark.parametrize(

@@ -89,6 +89,29 @@ def test_named_lines_are_asked_first_and_keep_their_names(editor, tmp_path):
     assert loaded.evidence_table("L1").line.tolist() == [0]
 
 
+def test_a_selection_of_lines_has_no_density(editor):
+    editor.lines.set_foil_thickness("100 nm")
+    assert np.isfinite(editor.lines.density)
+    chosen = editor.keep_only(middle_of(editor, 0)).lines
+    assert np.isnan(chosen.density)
+    assert "only the chosen lines" in chosen._repr_html_()
+
+
+def test_undo_asks_the_last_question_again(editor):
+    assert editor.widget is not None
+    editor._panel.open_questions()
+    pane = editor._panel.question_pane
+    first = pane.question.line
+    pane._skip()
+    assert pane.question is None or pane.question.line != first
+    pane._undo()
+    while pane.question is not None and pane.question.line == first:
+        asked = pane.question
+        pane._answer(Verdict.UNCLEAR)
+    pane._undo()
+    assert (pane.question.line, pane.question.index) == (asked.line, asked.index)
+
+
 def test_a_line_has_one_probability_in_all_tables(drawn):
     in_contrast_table = drawn.network.contrast_table().probability.round(2)
     np.testing.assert_allclose(drawn.network.evidence_table().probability, in_contrast_table)

@@ -17,6 +17,7 @@ OPENING = r"""% line, burgers, probability and contrast under each g, by hypersp
 \footnotesize
 \setlength{\tabcolsep}{3pt}
 \renewcommand{\arraystretch}{1.35}"""
+IN_BRACKETS = r", with $\mathbf{g\cdot b}$ in brackets where a line has one vector."
 
 
 def format_latex(rows: Sequence[Row], heads: Sequence[str]) -> str:
@@ -28,8 +29,9 @@ def format_latex(rows: Sequence[Row], heads: Sequence[str]) -> str:
     ]
     verdicts = sorted({entry.verdict for row in rows for entry in row.entries})
     key = [f"{_abbreviate(verdict)}:~{verdict.label}" for verdict in verdicts]
+    has_products = any(entry.g_dot_b for row in rows for entry in row.entries)
     legend = [
-        r"\noindent Contrast under each $\mathbf{g}$, with $\mathbf{g\cdot b}$ in brackets.",
+        r"\noindent Contrast under each $\mathbf{g}$" + (IN_BRACKETS if has_products else "."),
         "; ".join([*key, r"$P$:~probability of $\mathbf{b}$", *list_footnotes(rows)]) + ".",
     ]
     text = "\n".join([OPENING, *blocks, *legend, r"\par\endgroup", ""])

@@ -11,7 +11,6 @@ import numpy as np
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, whole_file
-from hyperspy_stereo.files.tables import inert_json
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.projected.picture import Picture
 
@@ -58,12 +57,13 @@ def read_archive(path: str | Path) -> dict[str, Any]:
 
 
 def write_table(result: ProjectedLines, path: Path) -> Path:
-    """Write the table of the lines to a ``.csv`` file, below the figures as comments."""
+    """Write the table of the lines as ``.csv``, with the figures of the image in each row."""
     kinds.PROJECTED_LINES.check_target(path)
-    figures: dict[str, Any] = {"format": FORMAT, "units": result.units}
     names = ["area", "total_length", "removed_length", "unsure_length", "hidden_length"]
     if result._has_thickness:
         names += ["thickness", "thickness_error", "density", "density_error", "density_units"]
-    figures |= {name: getattr(result, name) for name in [*names, "is_checked"]}
-    comments = "".join(f"# {name}: {inert_json(value)}\n" for name, value in figures.items())
-    return write_file(path, comments + result.table().to_csv(index=False, lineterminator="\n"))
+    figures = {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
+    table = result.table()
+    table = table.reindex(range(max(len(table), 1))).assign(**figures, format=FORMAT)
+    # With the byte order mark, a spreadsheet reads µm.
+    return write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))

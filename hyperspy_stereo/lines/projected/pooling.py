@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import combinations
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import pandas as pd
@@ -17,6 +18,11 @@ if TYPE_CHECKING:
 
 MICROMETRES_PER_METRE = 1e6
 MAX_SHARED_FRACTION = 0.02  # of an area, as along the border of two regions
+
+
+def list_results(results: Iterable[Any]) -> list[ProjectedLines]:
+    """Return some results as a list; an editor stands for its corrected lines."""
+    return [each.lines if hasattr(each, "history") else each for each in results]
 
 
 def add_result(result: ProjectedLines, others: list[ProjectedLines]) -> list[ProjectedLines]:

@@ -19,6 +19,7 @@ from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
+from hyperspy_stereo.plotting.style import PaperFigure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -42,7 +43,9 @@ def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
             "scans. Call reconstruct_series() again."
         )
     if ax is None:
-        ax = plt.figure(figsize=FIGURE_INCH, layout="constrained").add_subplot()
+        ax = plt.figure(
+            figsize=FIGURE_INCH, layout="constrained", FigureClass=PaperFigure
+        ).add_subplot()
     depths = agreement._compared
     limits = MARGIN * np.abs([depths.by_scan, depths.by_tilt]).max(initial=MIN_LIMIT_NM)
     limits = np.array([-limits, limits])

@@ -10,7 +10,7 @@ from matplotlib.collections import LineCollection
 
 from hyperspy_stereo.crystal.indices import plane_text
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
-from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, CellFigure, plain_style
+from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, CellFigure, PaperFigure, plain_style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -43,7 +43,7 @@ def first_look_figure(
     overview: ScanOverview, image: np.ndarray, title: str, step: float, units: str
 ) -> Figure:
     """Return a new pyplot figure of the mean pattern, beside an image of the scan."""
-    figure = plt.figure(figsize=(8.0, 4.1), layout="constrained")
+    figure = plt.figure(figsize=(8.0, 4.1), layout="constrained", FigureClass=PaperFigure)
     detector, scan = figure.subplots(1, 2)
     _draw_pattern(detector, overview)
     parts = "disc and Kikuchi band" if len(overview.band_edges) else "disc"

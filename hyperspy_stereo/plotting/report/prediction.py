@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.series.prediction import (
 from hyperspy_stereo.lines.series.record import Series, series_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.overlay import show_series_image
-from hyperspy_stereo.plotting.style import OKABE_ITO
+from hyperspy_stereo.plotting.style import OKABE_ITO, PaperFigure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -51,7 +51,7 @@ def plot_prediction(
     numbers = [image_number(network, index) for index in range(len(series.steps))]
     if ax is None:
         size = FIGURE_INCH if series.images else CHART_INCH
-        figure = figure or plt.figure(figsize=size, layout="constrained")
+        figure = figure or plt.figure(figsize=size, layout="constrained", FigureClass=PaperFigure)
         if series.images:
             image_ax, ax = figure.subplots(1, 2)
             _draw_worst_image(image_ax, series, prediction, numbers)

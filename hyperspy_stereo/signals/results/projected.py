@@ -39,9 +39,9 @@ class _WithOwnResult(staticmethod):
 
         @wraps(self.__func__)
         def call(results: Iterable[ProjectedLines]) -> Any:
-            from hyperspy_stereo.lines.projected.pooling import add_result
+            from hyperspy_stereo.lines.projected.pooling import add_result, list_results
 
-            return self.__func__(add_result(result, list(results)))
+            return self.__func__(add_result(result, list_results(results)))
 
         return call
 
@@ -201,11 +201,17 @@ class ProjectedLines:
         UserWarning
             If `results` contain parts of this one, which is then left out.
         """
-        from hyperspy_stereo.lines.projected.pooling import pool_densities
+        from hyperspy_stereo.lines.projected.pooling import list_results, pool_densities
 
-        return pool_densities(list(results))
+        return pool_densities(list_results(results))
 
-    def plot(self, ax: Axes | None = None, figsize: tuple[float, float] | None = None) -> Axes:
+    def plot(
+        self,
+        ax: Axes | None = None,
+        figsize: tuple[float, float] | None = None,
+        *,
+        removed: bool = True,
+    ) -> Axes:
         """Show the counted, removed and unsure lines and the excluded area on the image.
 
         The lines are vector graphics, so that the figure, saved as PDF, suits a paper.
@@ -216,15 +222,16 @@ class ProjectedLines:
             Where to draw; a new figure by default.
         figsize : (float, float), optional
             Width and height of a new figure in inches.
+        removed : bool
+            False shows only the lines that count, without the marks of unsure ones.
         """
         from hyperspy_stereo.plotting.annotated.counted_lines import draw_counted_lines
         from hyperspy_stereo.plotting.style import chart_axes
 
         ax = chart_axes(ax, *(figsize or self._figure_size(FIGURE_WIDTH_INCH)))
         ax.set_axis_off()
-        draw_counted_lines(
-            ax, self.picture, self.lines, self.removed_lines, self.unsure_lines, self.units
-        )
+        others = (self.removed_lines, self.unsure_lines) if removed else ([], [])
+        draw_counted_lines(ax, self.picture, self.lines, *others, self.units)
         return ax
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
@@ -293,7 +300,8 @@ class ProjectedLines:
             ("valid area", area),
         ]
         if self._has_thickness:
-            figures.append(("thickness", f"{self.thickness:g} ± {self.thickness_error:g} {units}"))
+            error = f" ± {self.thickness_error:g}" if self.thickness_error else ""
+            figures.append(("thickness", f"{self.thickness:g}{error} {units}"))
         return figures
 
     def _figure_size(self, width: float) -> tuple[float, float]:

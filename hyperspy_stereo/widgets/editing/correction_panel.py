@@ -1,12 +1,15 @@
-"""What all editors share in a notebook: the status line, undo and redo, and a lasting copy."""
+"""The base of all editors: their history and code, their clicks and keys, and a lasting copy."""
 
 from __future__ import annotations
 
 import base64
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from functools import wraps
 from html import escape
 from threading import RLock
-from typing import Any, NamedTuple
+from time import monotonic
+from typing import Any, ClassVar, NamedTuple, Self
 
 import ipywidgets as widgets
 from IPython.display import DisplayHandle, display
@@ -22,11 +25,15 @@ from hyperspy_stereo.widgets.cell_output import (
     in_red,
     running_cell,
 )
+from hyperspy_stereo.widgets.editing.edit_file import Edit, EditFile
+from hyperspy_stereo.widgets.editing.keys import Keys
 from hyperspy_stereo.widgets.view3d import rigid
 
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
+DOUBLE_CLICK_SECONDS = 0.35
 ANY_NUMBER = -1  # of positions, as for a polygon
 SHOWN_WARNINGS = (ImageQualityWarning, CalibrationWarning)
+KEYS = "Z undoes, Y redoes, Escape discards an open polygon, and H hides the lines"
 
 
 class Tool(NamedTuple):
@@ -42,21 +49,175 @@ class Tool(NamedTuple):
         )
 
 
+class Step(NamedTuple):
+    """An edit in code and words, the state before it, and that after the last one by hand."""
+
+    edit: Edit
+    description: str
+    before: Any
+    by_hand_before: Any
+
+
+class Code(str):
+    """Code that a notebook shows as it is, and not as a quoted string."""
+
+    def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
+        printer.text(str(self))
+
+
+def _skip_if_taken_up(tool: Callable[..., Any]) -> Callable[..., Any]:
+    """Let a notebook that runs again repeat no correction that its file has brought already."""
+    signature = inspect.signature(tool)
+
+    @wraps(tool)
+    def correct(self: CorrectionPanel, *args: Any, **kwargs: Any) -> Any:
+        arguments = signature.bind(self, *args, **kwargs).args[1:]
+        for edit in self._taken_up:
+            # A step without positions, such as a fit, is meant anew if others have followed it.
+            is_due = edit.positions or edit is self._taken_up[0] or edit is self._taken_up[-1]
+            if is_due and edit.is_call(tool.__name__, arguments):
+                self._taken_up.remove(edit)
+                return self
+        return tool(self, *args, **kwargs)
+
+    return correct
+
+
 class CorrectionPanel(LastingPanel):
-    """Base of the panels that correct lines; they have `undo`, `redo`, `history` and `code`."""
+    """Base of the panels that correct lines. Each of its `_tools` is a method of that name."""
 
+    _tools: ClassVar[Mapping[str, Tool]] = {}
     _status: Any  # the line of text beside the widgets
-    _file: Any  # in which the corrections are kept, if any
-    undo: Callable[..., Any]
-    redo: Callable[..., Any]
-    history: Any
-    code: Any
+    _state: Any  # all that a correction changes
 
-    def __init__(self) -> None:
+    def __init_subclass__(cls) -> None:
+        for name in cls._tools.keys() & vars(cls).keys():
+            setattr(cls, name, _skip_if_taken_up(vars(cls)[name]))
+
+    def __init__(self, start: Any, maker: str) -> None:
+        self._maker = maker
+        self._file: Any = None  # in which the corrections are kept
+        self._edits: list[Edit] = []
+        self._made: list[Step] = []  # the edits that this editor has carried out itself
+        self._undone: list[tuple[Step, Any]] = []  # each with the state after it
+        self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
+        self._taken_up: list[Edit] = []  # of the file, and not yet met again in a script
+        self._state = self._corrected_by_hand = start
         self._outcome = ""  # of the last call, for the status line
+        self._clicks: list[Any] = []  # that wait for a further one
+        self._last_click: tuple[Any, float] = None, 0.0  # that has made a correction, and when
         self._copies: list[DisplayHandle] = []
         self._later = Latest()
         self._in_use = RLock()  # JupyterLab may deliver a click while another is at work
+
+    def undo(self) -> Self:
+        """Undo the last correction."""
+        if not self._edits:
+            raise ValueError("There is nothing to undo.")
+        self._keep(self._edits[:-1], self._made[-1].by_hand_before)
+        step = self._made.pop()
+        self._undone.append((step, self._state))
+        self._taken_up = [edit for edit in self._taken_up if edit != step.edit]
+        self._outcome = f"Undone: {step.description}"
+        self._state = step.before
+        self._show_undone(step.edit)
+        return self
+
+    def redo(self) -> Self:
+        """Make the correction again that was undone last."""
+        if not self._undone:
+            raise ValueError("There is nothing to redo.")
+        step, state = self._undone[-1]
+        self._go_on(step.edit, step.description, state)
+        self._undone.pop()
+        self._refresh()
+        return self
+
+    @property
+    def history(self) -> list[str]:
+        """The calls made so far."""
+        return [edit.code for edit in self._edits]
+
+    @property
+    def code(self) -> str:
+        """Code that repeats the corrections."""
+        return Code("\n".join([f"editor = {self._maker}", *self._script()]))
+
+    def _script(self) -> list[str]:
+        """Return the calls that lead from the given lines to the present ones."""
+        return self.history
+
+    def _go_on(self, edit: Edit, description: str, state: Any) -> None:
+        """Make a step; it is written first, so that one which is shown is never lost."""
+        step = Step(edit, description, self._state, self._corrected_by_hand)
+        self._keep([*self._edits, edit], state if edit.positions else self._corrected_by_hand)
+        self._made.append(step)
+        self._taken_up = [each for each in self._taken_up if each.positions]
+        self._outcome = description
+        self._state = state
+
+    def _keep(self, edits: list[Edit], by_hand: Any) -> None:
+        """Take some edits as the present ones; a subclass writes them to its file before."""
+        self._edits, self._corrected_by_hand = edits, by_hand
+
+    def _check_tools(self, edits: Sequence[Edit], file: EditFile) -> None:
+        for edit in edits:
+            tool = self._tools.get(edit.tool)
+            if tool is None or not tool.takes(len(edit.positions)):
+                raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
+
+    def _show_undone(self, edit: Edit) -> None:
+        self._refresh()
+
+    def _show_clicks(self) -> None:
+        self._refresh()
+
+    def _toggle_overlay(self) -> None:
+        """Hide the lines, so that the image below them shows, or show them again."""
+        raise NotImplementedError
+
+    def _click(self, position: tuple[float, float]) -> None:
+        """Use the chosen tool at a position of the image."""
+        raise NotImplementedError
+
+    def _click_once(self, position: tuple[float, float]) -> None:
+        """Pass a click on, unless it is the second of a double click that has made a correction."""
+        last_position, last_time = self._last_click
+        if position == last_position and monotonic() - last_time < DOUBLE_CLICK_SECONDS:
+            return
+        n_edits = len(self._edits)
+        self._click(position)
+        if len(self._edits) > n_edits:
+            self._last_click = position, monotonic()
+
+    def _press_undo(self) -> None:
+        """Take back the last click of an open polygon or line, or else the last correction."""
+        if not self._clicks:
+            self._try(self.undo)
+            return
+        self._clicks.pop()
+        self._show_clicks()
+        self._status.value = f"Point {len(self._clicks) + 1} is taken back."
+
+    def _press_key(self, key: str) -> None:
+        if key == "z":
+            self._press_undo()
+        elif key == "y":
+            self._try(self.redo)
+        elif key == "h":
+            self._toggle_overlay()
+        elif key == "escape" and self._clicks:
+            self._clicks.clear()
+            self._show_clicks()
+            self._status.value = "The points are discarded."
+
+    def _assemble(self) -> Any:
+        box = self._build_widgets()
+        box.children += (Keys(self._press_key),)
+        return box.add_class("stereo-keys")
+
+    def _build_widgets(self) -> widgets.VBox:
+        raise NotImplementedError
 
     def _describe_state(self) -> str:
         """Return what the status line says after a correction."""
@@ -68,7 +229,7 @@ class CorrectionPanel(LastingPanel):
 
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
-        self._outcome = ""
+        self._outcome, self._taken_up, self._last_click = "", [], (None, 0.0)
         try:
             with self._in_use, collect_doubts() as caught:
                 correct(*positions)
@@ -85,12 +246,11 @@ class CorrectionPanel(LastingPanel):
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:
         """Return the buttons for undo and redo; their width is in px."""
-        buttons = []
-        for name, action in (("undo", self.undo), ("redo", self.redo)):
-            buttons.append(widgets.Button(description=name.capitalize(), icon=name))
-            buttons[-1].layout = rigid(width)
-            buttons[-1].on_click(lambda _, action=action: self._try(action))
-        return buttons
+        undo = widgets.Button(description="Undo", icon="undo", tooltip=KEYS, layout=rigid(width))
+        redo = widgets.Button(description="Redo", icon="redo", tooltip=KEYS, layout=rigid(width))
+        undo.on_click(lambda _: self._press_undo())
+        redo.on_click(lambda _: self._try(self.redo))
+        return [undo, redo]
 
     def show(self) -> None:
         """Show the editor, and a copy for the saved notebook that follows the corrections."""

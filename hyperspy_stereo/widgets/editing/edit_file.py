@@ -69,6 +69,21 @@ class Edit:
         ]
         return f"editor.{self.tool}({', '.join(arguments)})"
 
+    def is_call(self, tool: str, arguments: Sequence[Any]) -> bool:
+        """Return whether a call of a tool makes this edit; `code` rounds positions."""
+        n_positions = len(self.positions)
+        if len(arguments) == 1 and np.ndim(arguments[0]) == 2:  # positions as one list
+            arguments = list(arguments[0])
+        if tool != self.tool or len(arguments) < n_positions:
+            return False
+        for given, own in zip(arguments, self.positions, strict=False):
+            if np.shape(given) != np.shape(own) or not np.allclose(given, own, rtol=1e-5):
+                return False
+        further = tuple(arguments[n_positions:])
+        if tool == "set_vector" and further and not isinstance(further[0], str):
+            return False  # the edit has only the label, and the same vector twice does no harm
+        return not n_positions or further == self.arguments or (tool == "set_name" and not further)
+
     def scaled(self, factors: tuple[float, float, float]) -> Edit:
         """Return the same call for lines whose x, y and z were multiplied by some factors."""
         positions = (np.multiply(each, factors[: len(each)]) for each in self.positions)

@@ -44,6 +44,7 @@ class ZoomCanvas:
         canvas.mpl_connect("button_press_event", self._pressed)
         canvas.mpl_connect("button_release_event", self._released)
         canvas.mpl_connect("motion_notify_event", self._moved)
+        canvas.mpl_connect("figure_leave_event", self._left)
         canvas.mpl_connect("scroll_event", self._scrolled)
         return canvas
 
@@ -58,6 +59,12 @@ class ZoomCanvas:
         first, last = np.sort(self._whole).T
         snapped = np.where(np.less(position, first + radius), first, position)
         return np.where(snapped > last - radius, last, snapped)
+
+    def toggle_overlay(self) -> None:
+        """Hide all lines on the image, or show them again."""
+        for artist in (*self.ax.lines, *self.ax.collections):
+            artist.set_visible(not artist.get_visible())
+        self._redraw()
 
     def resize(self, factor: float) -> None:
         """Enlarge the figure and its widget by a factor."""
@@ -95,6 +102,9 @@ class ZoomCanvas:
     def _pressed(self, event: Any) -> None:
         if event.inaxes is self.ax:
             self._press, self._is_dragging = event, False
+
+    def _left(self, _: Any) -> None:
+        self._press = None  # a release outside of the canvas is never reported
 
     def _released(self, _: Any) -> None:
         press, self._press = self._press, None

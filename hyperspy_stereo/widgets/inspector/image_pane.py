@@ -85,6 +85,8 @@ class ImagePane(EditorCanvas):
         self._is_dotted = is_dotted
         self._rings.set_data(*lines.points_in_scan[ringed, :2].T)
         has_same_points = np.array_equal(lines.points, self._network.points)
+        if titles_of(lines) != titles_of(self._network):
+            self._notes.forget()
         self._network = lines
         if has_same_points and len(self._paths) == lines.n_lines:
             self._redraw()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
@@ -392,10 +393,29 @@ class Inspector(Editor):
     def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
         return describe_edit(edit, self.lines, lines, self.selected)
 
-    def _assemble(self) -> Any:
+    def _build_widgets(self) -> Any:
         self._panel = Panel(self)
         self._status = self._panel.status
         return self._panel.widget
+
+    def _click(self, position: tuple[float, float]) -> None:
+        assert self._panel is not None
+        self._panel._clicked_image(position)
+
+    def _show_clicks(self) -> None:
+        assert self._panel is not None
+        self._panel.show_clicks()
+
+    def _toggle_overlay(self) -> None:
+        assert self._panel is not None
+        self._panel.controls.has_lines.value ^= True
+
+    def _show_undone(self, edit: Edit) -> None:
+        """Select the line that the edit was made on, so that its question is asked again."""
+        if edit.positions and edit.scan == self._scan_index:
+            with suppress(ValueError):  # a drawn line or a polygon has left none
+                self.selected, _ = point_at(self._seen, np.array(edit.positions[0]))
+        self._refresh()
 
     def _refresh(self) -> None:
         if self.selected is not None and self.selected >= self.lines.n_lines:

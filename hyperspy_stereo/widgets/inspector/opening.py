@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -53,6 +54,8 @@ def open_map_editor(
     maps: DislocationMap, settings: dict[str, Any], maker: str, path: str | Path | None
 ) -> LineEditor | MicrographEditor:
     """Return the editor of one image or that of a pair, for a map in memory."""
+    if not isinstance(path, str | os.PathLike | None):
+        raise TypeError(f"The first argument is the file of corrections: give thickness={path!r}.")
     images = maps.attached("images")
     if images is None:
         raise ValueError(

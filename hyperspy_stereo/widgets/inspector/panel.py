@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from html import escape
 from itertools import compress
+from time import monotonic
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import ipywidgets as widgets
@@ -29,6 +30,7 @@ from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
 from hyperspy_stereo.series.by_hand.restoring import list_fault_outlines
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
+from hyperspy_stereo.widgets.editing.correction_panel import DOUBLE_CLICK_SECONDS
 from hyperspy_stereo.widgets.editing.room import Room
 from hyperspy_stereo.widgets.inspector import crop_row
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
@@ -105,7 +107,7 @@ class Panel:
         self._marked: int | None = None  # the line that was selected at the last refresh
         self._first_selected = inspector.selected
         self._panes: _ScanPanes | None = None
-        self._clicks: list[np.ndarray] = []
+        self._refined_at = -np.inf  # seconds
         self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
         self._panes_by_scan: dict[int, _ScanPanes] = {}
         self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
@@ -194,6 +196,10 @@ class Panel:
         return bar.widget
 
     @property
+    def _clicks(self) -> list[np.ndarray]:
+        return self._inspector._clicks
+
+    @property
     def _chosen_tool(self) -> str:
         """The tool that is pressed in either row."""
         return self.tool.value or (self.sorting_bar and self.sorting_bar.tool.value) or "select"
@@ -255,7 +261,7 @@ class Panel:
             self.controls.has_lines.value = previous.controls.has_lines.value
         if number is not None and number != self._marked:
             self.image.bring_into_view(number)
-        self._clicks = []
+        self._clicks.clear()
         self._show_set_aside()
         self.table.mark(number)
         self.image.mark(number, [])
@@ -275,7 +281,10 @@ class Panel:
             image = ImagePane(evidence.image(None, None), lines, evidence.corner)
             controls = ImageControls(image, evidence, lines.units)
             section = SectionPane(evidence.cores, self._step)
-            left = [_fixed([image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX), *controls.rows]
+            left = [
+                _fixed([image.live(self._inspector._click_once)], IMAGE_PX, IMAGE_PX),
+                *controls.rows,
+            ]
             left += [] if self.series_bar is None else [self.series_bar.leads]
             # A canvas stays in the page when it is replaced, unless its own box goes with it.
             right = [widgets.Box([section.live(self._clicked, self._dragged)])]
@@ -336,6 +345,11 @@ class Panel:
             outlines.append(np.array(self._clicks) / self._step)
         self.image.show_sorting(lost, outlines)
 
+    def show_clicks(self) -> None:
+        """Show the clicks that wait for a further one."""
+        self.image.mark(self._inspector.selected, [each[:2] / self._step for each in self._clicks])
+        self._show_set_aside()
+
     def _show_difference(self) -> None:
         """Show the difference in place of the image while its box is ticked."""
         levels = None
@@ -392,9 +406,9 @@ class Panel:
             other = self.tool if change["owner"] is self.sorting_bar.tool else self.sorting_bar.tool
             other.value = None
             self.sorting_bar.asks.value = False
-        self._clicks, self._sighting = [], None
-        self._show_set_aside()
-        self.image.mark(self._inspector.selected, [])
+        self._clicks.clear()
+        self._sighting = None
+        self.show_clicks()
         self.status.value = self._hints[self._chosen_tool]
 
     def _switch(self, index: int) -> None:
@@ -440,6 +454,8 @@ class Panel:
         return round_position(points[len(points) // 2])
 
     def _refine(self, button: widgets.Button) -> None:
+        if monotonic() - self._refined_at < DOUBLE_CLICK_SECONDS:
+            return
         button.disabled, self.progress.layout.visibility = True, "visible"
         self._show_progress("Preparing the fit", 0.0)
         try:
@@ -447,6 +463,7 @@ class Panel:
                 self._inspector._try(self._inspector.refine, False)
         finally:
             button.disabled, self.progress.layout.visibility = False, "hidden"
+            self._refined_at = monotonic()
 
     def _show_progress(self, stage: str, fraction: float) -> None:
         self.status.value, self.progress.value = f"{escape(stage)} …", fraction
@@ -478,8 +495,7 @@ class Panel:
         self._clicks.append(
             round_position(self._step * self.image.snap_to_border(position / self._step))
         )
-        self.image.mark(inspector.selected, [click / self._step for click in self._clicks])
-        self._show_set_aside()
+        self.show_clicks()
         self.status.value = f"Point {len(self._clicks)} is set. {self._hints[tool]}"
 
     def _snap_to_line(self, position: np.ndarray) -> np.ndarray:
@@ -539,7 +555,7 @@ class Panel:
         if not is_click_tool:  # in the section: show where that is
             self.image.mark(inspector.selected, [position[:2] / self._step])
         elif len(self._clicks) < inspector._tools[tool].n_positions:
-            self.image.mark(inspector.selected, [click[:2] / self._step for click in self._clicks])
+            self.show_clicks()
         else:
             inspector._try(getattr(inspector, tool), *self._clicks)
 

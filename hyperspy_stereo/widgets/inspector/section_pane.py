@@ -47,6 +47,7 @@ class SectionPane:
         canvas.mpl_connect("button_press_event", self._pressed)
         canvas.mpl_connect("motion_notify_event", self._moved)
         canvas.mpl_connect("button_release_event", self._released)
+        canvas.mpl_connect("figure_leave_event", self._released)  # it hears no release outside
         return canvas
 
     @plain_style

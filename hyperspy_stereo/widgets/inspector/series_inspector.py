@@ -15,6 +15,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX, nothing_near, point_at
 from hyperspy_stereo.geometry.polygon import check_polygon
+from hyperspy_stereo.lines.density import NOT_CHOSEN
 from hyperspy_stereo.lines.detection.marks.corrections import FALSE, TRUE
 from hyperspy_stereo.lines.record.labels import find_free_name, names_of, set_name
 from hyperspy_stereo.lines.series.chosen_area import Outline, Use, list_outlines
@@ -229,14 +230,14 @@ class SeriesInspector(Inspector):
         return self._changed("set_name", lines, position, name=name)
 
     def keep_only(self, *positions: ArrayLike) -> SeriesInspector:
-        """Delete all lines but those at some positions. The density then counts only these."""
+        """Delete all lines but those at some positions. Such a selection has no density."""
         checked = _checked_positions(positions)
         if not checked:
             raise ValueError("keep_only() takes a position on each line that stays, and got none.")
         kept = [point_at(self._seen, position)[0] for position in checked]
         is_other = ~np.isin(range(self.lines.n_lines), kept)
         self.selected = None
-        lines = restoring.take_out(self.lines, is_other, "not chosen")
+        lines = restoring.take_out(self.lines, is_other, NOT_CHOSEN)
         return self._changed("keep_only", lines, *checked)
 
     def reject(self, at: ArrayLike) -> SeriesInspector:

@@ -17,7 +17,6 @@ from hyperspy_stereo.lines.series.record import reflection_labels
 from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
 from hyperspy_stereo.widgets.marking.point_marker import PointMarker
-from hyperspy_stereo.widgets.questions.keys import Keys
 from hyperspy_stereo.widgets.questions.question import Question
 from hyperspy_stereo.widgets.view3d import rigid
 
@@ -34,13 +33,13 @@ ALL_ANSWERED = (
     "No question is open. <code>editor.lines.evidence_table()</code> and "
     "<code>editor.lines.plot_evidence()</code> give the table and the figure for a paper."
 )
+ALL_SKIPPED = "Only skipped questions are left. Close and open <i>Questions</i> to see them again."
 STYLE = f"""
-.stereo-keys {{ outline: none; }}
 .stereo-large .widget-html-content {{ line-height: 20px; }}
 .stereo-large svg {{ display: block; width: {CROP_PX}px; background: #8882; }}
 .stereo-large svg * {{ vector-effect: non-scaling-stroke; }}
 .stereo-large polygon {{ stroke: black; stroke-width: 0.5; }}
-.stereo-keys:has(.stereo-large:hover) .stereo-large polyline {{
+.stereo-questions:has(.stereo-large:hover) .stereo-large polyline {{
     stroke: white; stroke-dasharray: 2 8; }}
 """
 
@@ -59,7 +58,8 @@ class QuestionPane:
         describe: Callable[..., str],
     ) -> None:
         self._inspector, self._draw_crop, self._describe = inspector, draw_crop, describe
-        self._skipped: set[int | None] = set()  # numbers of lines, and None for the points
+        # For the numbers of lines, and None for the points: how many edits had been made by then.
+        self._skipped: dict[int | None, int] = {}
         self._marker: PointMarker | None = None
         self.question: Question | None = None
         self._text = widgets.HTML(layout={"height": "28px", "margin": "0 2px"})
@@ -75,10 +75,10 @@ class QuestionPane:
         actions["Name it (N)"] = partial(self._correct_line, "set_name")
         actions["Skip the line (S)"] = self._skip
         self._of_lines = [_make_button(label, action) for label, action in actions.items()]
-        undo = _make_button("Undo (Z)", partial(inspector._try, inspector.undo))
+        undo = _make_button("Undo (Z)", self._undo)
         self._of_verdicts = widgets.HBox([*self._crops, widgets.VBox([*self._of_lines, undo])])
-        self.widget = widgets.VBox([self._text, self._of_verdicts, Keys()])
-        self.widget.add_class("stereo-keys")
+        self.widget = widgets.VBox([self._text, self._of_verdicts])
+        self.widget.add_class("stereo-questions")
 
     @property
     def asks_for_points(self) -> bool:
@@ -104,11 +104,12 @@ class QuestionPane:
         """Show the chosen question."""
         question, network, line = self.question, self._inspector.lines, self._inspector.selected
         body = self._ask_for_points(question) if question and question.line is None else None
-        self.widget.children = self._text, body or self._of_verdicts, self.widget.children[2]
+        self.widget.children = self._text, body or self._of_verdicts
         for button in self._of_lines:
             button.disabled = question is None
         if question is None or body is not None:
-            self._text.value = ALL_ANSWERED if question is None else _in_bold(question.text)
+            ending = ALL_SKIPPED if self._inspector.questions else ALL_ANSWERED
+            self._text.value = ending if question is None else _in_bold(question.text)
             for crop in self._crops:
                 crop.value = ""
             return
@@ -155,9 +156,19 @@ class QuestionPane:
         if tool != "set_name" or not names_of(inspector.lines)[inspector.selected]:
             inspector._try(getattr(inspector, tool), self.question.at)
 
+    def _undo(self) -> None:
+        """Ask the last question again, whether it was answered or skipped."""
+        inspector = self._inspector
+        if len(inspector.history) not in list(self._skipped.values())[-1:]:
+            inspector._try(inspector.undo)
+        elif (number := self._skipped.popitem()[0]) is None:
+            inspector.select(None)
+        else:
+            inspector.select(find_numbered_lines(inspector.lines, number)[0])
+
     def _skip(self) -> None:
         if self.question is not None:
-            self._skipped.add(self.question.line)
+            self._skipped[self.question.line] = len(self._inspector.history)
             self._inspector.select(None)
 
 

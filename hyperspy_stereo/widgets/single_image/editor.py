@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import ipywidgets as widgets
 import numpy as np
@@ -38,7 +38,6 @@ TOOLS = {
     "draw": Tool("Click along a missing line, then its last point again.", ANY_NUMBER),
     "loop": Tool("Click both ends of a loop's long axis, then its rim between them.", 3),
 }
-CONFIRM = "confirm"
 SAME_CLICK_PX = 7.0  # on the screen, within which a click closes a polygon or ends a line
 SIDE_WIDTH_PX, BUTTON_WIDTH_PX = 272, 86
 GAPS_PX = 16  # around the image
@@ -50,13 +49,6 @@ LEGEND = {
     "━ just removed": LOST,
     "━ just added": GAINED,
 }
-
-
-class Step(NamedTuple):
-    """An `edit`, and the `state` after it."""
-
-    edit: Edit
-    state: Corrected
 
 
 class MicrographEditor(CorrectionPanel):
@@ -83,18 +75,14 @@ class MicrographEditor(CorrectionPanel):
     (1, 0)
     """
 
+    _tools = TOOLS | {"confirm": Tool("The lines need no correction.", 0)}
+
     def __init__(self, measurement: Measurement, maker: str, path: str | Path | None) -> None:
-        super().__init__()
-        self._measurement, self._maker = measurement, maker
-        self._steps: list[Step] = []
-        self._undone: list[Step] = []
-        self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
-        self._taken_up: list[Edit] = []  # of the file, and not yet met again in a script
-        self._clicks: list[tuple[float, float]] = []
+        super().__init__(measurement.start, maker)
+        self._measurement = measurement
         self._canvas: MicrographCanvas | None = None
-        self._before = measurement.start
+        self._shown = self._before = measurement.start  # the present state, and the last one
         self.lines: ProjectedLines = measurement.measure(measurement.start)
-        self._file: MicrographEditFile | None = None
         if path is not None:
             length = self.lines.total_length / measurement.pixel_size
             self._take_up(MicrographEditFile(path, measurement.image, length))
@@ -131,70 +119,47 @@ class MicrographEditor(CorrectionPanel):
 
     def confirm(self) -> MicrographEditor:
         """Record that the lines were checked by eye, as any correction does."""
-        return self._correct(CONFIRM)
-
-    def undo(self) -> MicrographEditor:
-        """Undo the last correction."""
-        if not self._steps:
-            raise ValueError("There is nothing to undo.")
-        step = self._steps[-1]
-        self._go_to(self._steps[:-1], f"Undone: {step.edit.tool}")
-        self._undone.append(step)
-        self._taken_up = [edit for edit in self._taken_up if edit != step.edit]
-        return self
-
-    def redo(self) -> MicrographEditor:
-        """Make the correction again that was undone last."""
-        if not self._undone:
-            raise ValueError("There is nothing to redo.")
-        self._go_to([*self._steps, self._undone[-1]], self._undone[-1].edit.tool.capitalize())
-        self._undone.pop()
-        return self
-
-    @property
-    def _state(self) -> Corrected:
-        return self._steps[-1].state if self._steps else self._measurement.start
+        return self._correct("confirm")
 
     def _correct(self, tool: str, *positions: Any) -> MicrographEditor:
-        if tool in TOOLS and TOOLS[tool].n_positions == ANY_NUMBER and len(positions) == 1:
-            positions = tuple(positions[0]) if np.ndim(positions[0]) == 2 else positions
-        # A notebook that runs again repeats the calls whose corrections its file contains.
-        for edit in self._taken_up:
-            if edit.tool == tool and np.array_equal(edit.positions, positions):
-                self._taken_up.remove(edit)
-                return self
-        self._go_to([*self._steps, self._make_step(tool, positions)], tool.capitalize())
+        is_one_list = len(positions) == 1 and np.ndim(positions[0]) == 2
+        if is_one_list and self._tools[tool].n_positions == ANY_NUMBER:
+            positions = tuple(positions[0])
+        self._make_step(tool, positions)
         self._undone = []
+        self._refresh()
         return self
 
-    def _make_step(self, tool: str, positions: Any) -> Step:
-        state = self._state if tool == CONFIRM else getattr(self._state, tool)(*positions)
+    def _make_step(self, tool: str, positions: Any) -> None:
+        state = getattr(self._state, tool)(*positions)
         plain = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
-        return Step(Edit(tool, plain), state)
+        self._go_on(Edit(tool, plain), tool.capitalize(), state)
 
-    def _go_to(self, steps: list[Step], action: str) -> None:
-        """Write the corrections first: one that is shown is then never lost."""
+    def _keep(self, edits: list[Edit], by_hand: Corrected) -> None:
         if self._file is not None:
-            self._file.write_edits([*(step.edit for step in steps), *self._unused])
-        self._before, length = self._state, self.lines.total_length
-        self._steps = steps
+            self._file.write_edits([*edits, *self._unused])
+        super()._keep(edits, by_hand)
+
+    def _measure(self) -> None:
+        """Let the result follow a new state, and say by how much it has changed."""
+        earlier = self.lines
         self.lines = self._measurement.measure(self._state, self.history)
-        change = f"{self.lines.total_length / length - 1:+.0%}" if length else "new lines"
-        self._outcome = f"{action}: {change} in length."
-        self._refresh()
+        self._before, self._shown = self._shown, self._state
+        length = earlier.total_length
+        change = f"{self.lines.total_length / length - 1:+.0%} in length" if length else "new lines"
+        if self.lines.area != earlier.area:
+            change += f", {self.lines.area / earlier.area - 1:+.0%} in area"
+        self._outcome += f": {change}."
 
     def _take_up(self, file: MicrographEditFile) -> None:
         """Repeat the corrections of a file; those that fit no line any more stay in it."""
         edits, has_same_lines = file.read_edits()
+        self._check_tools(edits, file)
         for edit in edits:
-            is_known = edit.tool in TOOLS and TOOLS[edit.tool].takes(len(edit.positions))
-            if not is_known and edit != Edit(CONFIRM, ()):
-                raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
             try:
-                self._steps.append(self._make_step(edit.tool, edit.positions))
+                self._make_step(edit.tool, edit.positions)
             except ValueError:
                 self._unused.append(edit)
-        self._taken_up = [step.edit for step in self._steps]
         doubts = []
         if not has_same_lines:
             doubts.append(
@@ -206,20 +171,11 @@ class MicrographEditor(CorrectionPanel):
             doubts.append(f"Not applied, but kept in {file.path.name}: {codes}.")
         for doubt in doubts:
             report_doubt(doubt, AlignmentWarning)
-        self._file, self._before = file, self._state
-        self.lines = self._measurement.measure(self._state, self.history)
+        self._file, self._taken_up = file, list(self._edits)
+        self._shown = self._state
+        self._measure()
 
     # Results ---------------------------------------------------------------------------------
-
-    @property
-    def history(self) -> list[str]:
-        """The calls made so far."""
-        return [step.edit.code for step in self._steps]
-
-    @property
-    def code(self) -> str:
-        """Code that repeats the corrections."""
-        return "\n".join([f"editor = {self._maker}", *self.history])
 
     @property
     def maps(self) -> DislocationMap:
@@ -228,7 +184,7 @@ class MicrographEditor(CorrectionPanel):
 
     # Notebook --------------------------------------------------------------------------------
 
-    def _assemble(self) -> Any:
+    def _build_widgets(self) -> Any:
         measurement = self._measurement
         self._canvas = MicrographCanvas(
             measurement.image, measurement.pixel_size, measurement.units
@@ -259,7 +215,7 @@ class MicrographEditor(CorrectionPanel):
         self._refresh()
         canvas, room = self._canvas, Room()
         room.observe(lambda _: canvas.fit_into(room.size[0] - SIDE_WIDTH_PX - GAPS_PX), "size")
-        return widgets.VBox([widgets.HBox([canvas.live(self._click), side]), room])
+        return widgets.VBox([widgets.HBox([canvas.live(self._click_once), side]), room])
 
     def _choose_tool(self, _: Any) -> None:
         self._clicks = []
@@ -283,10 +239,16 @@ class MicrographEditor(CorrectionPanel):
                 self._refresh()
                 self._status.value = f"Point {len(self._clicks)} is set. {TOOLS[tool].hint}"
                 return
-        positions, self._clicks, self._taken_up = self._clicks, [], []
+        positions, self._clicks = self._clicks, []
         self._try(getattr(self, tool), *positions)
 
+    def _toggle_overlay(self) -> None:
+        assert self._canvas is not None
+        self._canvas.toggle_overlay()
+
     def _refresh(self) -> None:
+        if self._state is not self._shown:
+            self._measure()
         if self._canvas is None:
             return
         state, before, lines = self._state, self._before, self.lines
@@ -312,7 +274,7 @@ class MicrographEditor(CorrectionPanel):
         return self.lines._png()
 
     def __repr__(self) -> str:
-        return f"<MicrographEditor: {len(self.lines.lines)} lines, {len(self._steps)} corrections>"
+        return f"<MicrographEditor: {len(self.lines.lines)} lines, {len(self._edits)} corrections>"
 
 
 def _format_figures(lines: ProjectedLines) -> str:

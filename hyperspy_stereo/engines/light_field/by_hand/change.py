@@ -12,7 +12,13 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.record.attached_ends import JOINS, JUNCTIONS, RECORD_RADIUS_PX
-from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.labels import (
+    labels_of,
+    names_of,
+    set_labels,
+    set_name,
+    with_new_labels,
+)
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX, UNKNOWN
 from hyperspy_stereo.lines.selection import tally_rejected
@@ -28,7 +34,7 @@ class Change:
     traces : mapping
         The new trace for each index that is replaced or added, or None to delete that line.
     is_extension : bool
-        Whether lines only grow at an end, so that they keep their Burgers vectors.
+        Whether lines only grow a little at an end, so that they keep their Burgers vectors.
     joined_at, cut_at, attached_at : (3,) ndarray, optional
         Where two lines become one, where one is cut, and where one now ends on another.
         A drawn line may be attached at both ends, (2, 3).
@@ -74,6 +80,8 @@ def changed_network(network: AnyLines, change: Change) -> AnyLines:
         rejected=_tally_after(network, change),
     )
     set_labels(result, [line.label for line in lines], network)
+    if change.joined_at is not None:
+        _hand_on_name(network, result, change)
     _note_positions(result, change)
 
     hand_on_point_values(network, result, sources)
@@ -119,6 +127,15 @@ def from_scan(network: LineSet, points: np.ndarray) -> np.ndarray:
     pixels = points[:, :2] / network.view_geometry.scan_step
     xy = apply_affine(invert_affine(network.to_scan), pixels) * network.pixel_size
     return np.column_stack([xy, points[:, 2]])
+
+
+def _hand_on_name(before: LineSet, after: LineSet, change: Change) -> None:
+    """Give a joined line the name of its shorter part, if the longer one has none."""
+    longer_first = sorted(change.traces, key=lambda line: change.traces[line] is None)
+    names = [names_of(before)[line] for line in longer_first]
+    if any(names):
+        joined = labels_of(after).index(labels_of(before)[longer_first[0]])
+        set_name(after, joined, next(filter(None, names)))
 
 
 def _tally_after(network: LineSet, change: Change) -> dict[str, tuple[int, float]]:

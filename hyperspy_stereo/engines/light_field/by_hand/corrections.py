@@ -53,6 +53,7 @@ MIN_DRAWN_PX = 3.0
 DRAG_RADIUS_PX, DRAG_SLOPE = 12.0, 0.7
 MIN_PROBABILITY = 0.5  # that there is a core, and that its depth is right: less warns
 MAX_JOINED_SLOPE = 3.0  # of the step between two ends, beyond their errors
+MAX_UNFITTED_PX = 10.0  # as across the gap at a junction
 
 
 def traces_of(network: LineSet) -> list[Trace]:
@@ -160,7 +161,9 @@ def _attach(
         _warn(network, number, f"{fact} {labels_of(network)[other]}, so that they may only cross.")
     closed = attached(cores, line, target, _other_points(traces, number))
     traces_after = {number: closed if is_last else closed[::-1]}
-    return Change(traces_after, is_extension=True, attached_at=target.points[0])
+    return Change(
+        traces_after, _grows_little(network, number, closed), attached_at=target.points[0]
+    )
 
 
 def extend_line(network: LineSet, cores: ScanCores, at: np.ndarray, to: np.ndarray) -> Change:
@@ -182,7 +185,7 @@ def extend_line(network: LineSet, cores: ScanCores, at: np.ndarray, to: np.ndarr
     traces[number] = extended if is_last else extended[::-1]
     if host is not None and _are_level(stretch[-1:], traces[host[0]][host[1] :][:1]):
         return _attach(network, cores, traces, end, host)
-    return Change({number: traces[number]}, is_extension=True)
+    return Change({number: traces[number]}, _grows_little(network, number, extended))
 
 
 def draw_line(
@@ -339,3 +342,9 @@ def _warn(network: LineSet, number: int, fact: str) -> None:
     pane = "section" if has_depths(network) else "crops"
     message = f"Line {label}: {fact} Look at its {pane}; undo() takes the correction back."
     report_doubt(message, ImageQualityWarning)
+
+
+def _grows_little(network: LineSet, number: int, trace: Trace) -> bool:
+    """Return whether the vector of a line may stand for a longer trace, which no fit has seen."""
+    added = arc_length(trace.points)[-1] - network.line_lengths[number]
+    return bool(added <= MAX_UNFITTED_PX * network.view_geometry.scan_step)

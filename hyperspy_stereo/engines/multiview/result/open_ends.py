@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.lines.series.chosen_area import is_in_chosen_area, list_outlines
 from hyperspy_stereo.lines.series.nodes import can_add_up, find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
@@ -16,6 +17,7 @@ FADING_NM = 15.0  # from a face, within which a line may just have faded
 UNSEEN_NM = 20.0  # from a face, beyond which a line that ends on it must show
 MAX_UNSEEN_VISIBILITY = 0.1
 MAX_EXCESS = 1e-4  # of the indices of vectors that add up
+OUTLINE_MARGIN_PX = 3.0
 
 
 def find_open_ends(
@@ -33,6 +35,9 @@ def find_open_ends(
         is_interior &= ((positions > 0) & (positions < last_pixel)).all(axis=1)
         is_interior &= nearest_values(mask, positions)
 
+    if outlines := list_outlines(network):  # a line that ends on one goes on beyond it
+        for shift in OUTLINE_MARGIN_PX * np.array([(1, 0), (-1, 0), (0, 1), (0, -1)]):
+            is_interior &= is_in_chosen_area(series_of(network).positions + shift, outlines)
     likeliest = likeliest_vectors(network)
     is_open = np.zeros(len(network.points), bool)
     for node in find_nodes(network):

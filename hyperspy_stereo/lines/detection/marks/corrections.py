@@ -8,6 +8,7 @@ from functools import cached_property
 
 import numpy as np
 from numpy.typing import ArrayLike
+from scipy import ndimage
 from scipy.spatial import KDTree
 
 from hyperspy_stereo.geometry.polygon import check_polygon, fill_polygon, outline_ellipse
@@ -22,6 +23,7 @@ FALSE, TRUE = 1, -1  # the marks
 PICK_RADIUS_PX = 6.0
 SAME_LINE_PX = 3.0
 MIN_DRAWN_PX = 4.0
+MIN_RETRACED_PX = 12.0  # lines that cross at 30° are near each other for so long
 MIN_SAME_FRACTION = 0.7  # of a piece or a line that lies on a drawn one
 BY_HAND, BY_MARK, BY_LIKENESS = "deleted", "marked as false", "like a marked line"
 
@@ -127,8 +129,19 @@ class Corrected:
 
     def list_counted(self) -> list[np.ndarray]:
         """Return the lines that count."""
-        lines = [*self._join(self.is_counted), *self.drawn]
-        return [part for line in lines for part in self.area.clip(line)]
+        detected = [part for line in self._join(self.is_counted) for part in self.area.clip(line)]
+        return detected + self._list_drawn(detected)
+
+    def _list_drawn(self, detected: Sequence[np.ndarray]) -> list[np.ndarray]:
+        """Return the parts of the drawn lines that are in the valid area, and on no other line."""
+        parts: list[np.ndarray] = []
+        for line in self.drawn:
+            is_new = nearest_values(self.area.is_valid, line)
+            others = np.vstack([np.zeros((0, 2)), *detected, *parts])
+            is_new &= ~_find_retraced(line, others, self.detected.working_pixel)
+            stretches = runs(np.flatnonzero(is_new), np.zeros(len(line))) if is_new.any() else []
+            parts += [line[stretch] for stretch in stretches if len(stretch) > 1]
+        return parts
 
     def list_removed(self) -> tuple[list[np.ndarray], list[str]]:
         """Return the lines in the area that do not count, and the reason for each."""
@@ -157,6 +170,8 @@ class Corrected:
 
     def reject(self, at: ArrayLike) -> Corrected:
         """Mark the counted line at a position as false, or else confirm a removed one as false."""
+        if self._find_drawn(at) is not None:  # nothing looks like a drawn line
+            return self.delete(at)
         try:
             is_line = self._find_line(at, self.is_counted, "counted line")
         except ValueError:
@@ -173,13 +188,20 @@ class Corrected:
 
     def delete(self, at: ArrayLike) -> Corrected:
         """Remove the line at a position, and no other."""
-        position = _check_positions([at])[0]
-        distances = [np.hypot(*(line - position).T).min() for line in self.drawn]
-        if min(distances, default=np.inf) <= PICK_RADIUS_PX * self.detected.working_pixel:
-            number = int(np.argmin(distances))
+        if (number := self._find_drawn(at)) is not None:
             return replace(self, drawn=self.drawn[:number] + self.drawn[number + 1 :])
         is_line = self._find_line(at, self.is_counted, "counted line")
         return replace(self, is_deleted=self.is_deleted | is_line)
+
+    def _find_drawn(self, at: ArrayLike) -> int | None:
+        """Return the index of the drawn line at a position, unless a counted piece is nearer."""
+        position, detected = _check_positions([at])[0], self.detected
+        distances = [np.hypot(*(line - position).T).min() for line in self.drawn]
+        counted = detected.points[self.is_counted[detected.piece_of_point]]
+        radius = np.hypot(*(counted - position).T).min(
+            initial=PICK_RADIUS_PX * detected.working_pixel
+        )
+        return int(np.argmin(distances)) if min(distances, default=np.inf) <= radius else None
 
     def _find_line(self, at: ArrayLike, is_eligible: np.ndarray, noun: str) -> np.ndarray:
         """Return the mask (P,) of the line whose eligible piece is nearest to a position."""
@@ -195,6 +217,10 @@ class Corrected:
             )
         line_index = detected.pieces.line_index
         return line_index == line_index[detected.piece_of_point[distances.argmin()]]
+
+    def confirm(self) -> Corrected:
+        """Change nothing, as a step of its own."""
+        return replace(self)
 
     def keep(self, *vertices: ArrayLike) -> Corrected:
         """Count only what is in this polygon, or in another one that is kept."""
@@ -257,6 +283,15 @@ _MISSES_THE_AREA = (
 def _is_near(points: np.ndarray, line: np.ndarray, working_pixel: float) -> np.ndarray:
     radius = SAME_LINE_PX * working_pixel
     return np.isfinite(KDTree(line).query(points, distance_upper_bound=radius)[0])
+
+
+def _find_retraced(line: np.ndarray, others: np.ndarray, working_pixel: float) -> np.ndarray:
+    """Return which points of a line, 1 px apart, run along others and do not merely cross them."""
+    low, high = line.min(axis=0), line.max(axis=0)
+    radius = SAME_LINE_PX * working_pixel
+    nearby = others[((others > low - radius) & (others < high + radius)).all(axis=1)]
+    stretch = np.ones(round(MIN_RETRACED_PX * working_pixel), bool)
+    return ndimage.binary_opening(_is_near(line, nearby, working_pixel), stretch)
 
 
 def _check_positions(positions: Sequence[ArrayLike]) -> np.ndarray:
