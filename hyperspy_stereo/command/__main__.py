@@ -216,8 +216,7 @@ def _parser() -> argparse.ArgumentParser:
         "--min-probability",
         type=float,
         help=(
-            "lowest probability for a line to get its Burgers vector, from 0 to 1 (0.75; tilted "
-            "images 0.58, or 0.5 if refined)"
+            "lowest probability for a line to get its Burgers vector, from 0 to 1 (0.8; scans 0.88)"
         ),
     )
     series.add_argument(

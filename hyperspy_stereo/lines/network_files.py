@@ -47,8 +47,9 @@ FORMAT = "hyperspy_stereo dislocation network"
 # 15 no lines without depths, and neither the verdict "faint area" nor "unclear",
 # 16 no faults, no lines that are set aside, and no roles of lines,
 # 17 no images that are not placed,
-# 18 no names of lines, no chosen area, no marked lines and no confirmed faults.
-VERSION = 19
+# 18 no names of lines, no chosen area, no marked lines and no confirmed faults,
+# 19 not the pixels that lettering covers.
+VERSION = 20
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
 SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing

@@ -19,6 +19,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.grey_levels import stretch
+from hyperspy_stereo.lines.series.record import Series, measured_image
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.left_out import show_left_out, without_wedge
 from hyperspy_stereo.plotting.renderers.meshes import segments
@@ -38,7 +39,6 @@ from hyperspy_stereo.plotting.style import (
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.series.record import Series
     from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_LANCZOS_PX = 300  # a larger image is hardly enlarged, and takes long to filter
@@ -466,7 +466,7 @@ def show_series_image(
     units: str = "nm",
 ) -> Axes:
     """Draw an image of a series in its own px, with a scale bar; another `image` may stand in."""
-    image = series.images[index] if image is None else image
+    image = measured_image(series, index) if image is None else image
     ax = image_axes(ax, image.shape, width)
     show_recording(ax, image)
     scale_bar(ax, image.shape, series.steps[index], units)

@@ -26,6 +26,7 @@ from hyperspy_stereo.series.reading.images import is_image
 from hyperspy_stereo.series.reading.logbook.arguments import open_series
 from hyperspy_stereo.series.reading.logbook.microscope import reuse_calibration
 from hyperspy_stereo.series.reading.points import find_saved_points
+from hyperspy_stereo.series.reading.typed_families import restrict_families
 from hyperspy_stereo.series.reading.typed_indices import read_typed_indices
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.request import OperatorNotes, Options
@@ -58,6 +59,7 @@ def reconstruct_series(
     defocus_sign: int | None = None,
     *,
     notes: str | os.PathLike | pd.DataFrame | None = None,
+    burgers: str | Sequence[str] | None = None,
     patterns: Sequence[Signal2D | np.ndarray | str | os.PathLike | None]
     | IndexedPatterns
     | None = None,
@@ -120,6 +122,9 @@ def reconstruct_series(
         file, pattern, g, g azimuth, alpha, beta, pixel size, energy, mode, detector and a few more.
         Loaded images find their rows by the names of their files, or else by their order. An
         argument with an entry for each image replaces its column.
+    burgers : str or sequence of str, optional
+        The families of perfect vectors that the specimen has, such as "1/2<111>"; by default all
+        that the crystal knows.
     patterns : sequence of Signal2D, ndarray, path or None; or IndexedPatterns, optional
         The diffraction pattern of each image, in place of `g` and `g_azimuth`, or the result of
         ``index_patterns``.
@@ -183,8 +188,7 @@ def reconstruct_series(
         uses it.
     min_probability : float, optional
         Lowest probability for which a line is given its Burgers vector, from 0 to 1. The default is
-        0.75 for scans and for images without tilts, 0.5 for images whose contrast is fitted, and
-        0.58 for other images, whose signs need at least 0.75.
+        0.88 for scans and 0.8 for images. Without a fit of the contrast, signs need 0.75.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -258,6 +262,8 @@ def reconstruct_series(
         points=find_saved_points(scans, notes) if points is None else points,
     )
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
+    if burgers is not None:
+        material = restrict_families(material, burgers)
     remarks = Remarks()
     try:
         with remarks.of(), announce("Opening the files", options.show_progressbar):

@@ -108,7 +108,7 @@ def test_posed_images_outlast_a_file_a_filter_and_another_unit(drawn, tmp_path):
     part = drawn.network.keep(drawn.network.line_index == 1).rescale(units="µm")
     path = part.save(tmp_path / "lines.npz")
     with np.load(path) as arrays:
-        assert json.loads(str(arrays["metadata"]))["version"] == 19
+        assert json.loads(str(arrays["metadata"]))["version"] == 20
     loaded = DislocationNetwork.load(path)
     posed = posed_images_of(loaded.series)
     np.testing.assert_allclose(posed.points_of(loaded)[0], WORKING_NM * drawn.geometry.lines[1][0])

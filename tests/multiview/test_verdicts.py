@@ -46,6 +46,23 @@ def test_strokes_are_judged_against_their_neighbours():
     assert labels[4:] == ["visible", "invisible", "not in view"]
 
 
+def test_a_line_under_lettering_is_not_called_invisible():
+    rows = np.array([20, 50, 80, 110])
+    lines = Polylines([resample(np.array([(20.0, y, 0), (100, y, 30)])) for y in rows])
+    strokes = np.exp(-((np.arange(130)[:, None] - rows) ** 2) / 8)
+    is_lettered = (lines.line == 2) & (lines.points[:, 0] < 70)
+    rng = np.random.default_rng(0)
+    of_images = []
+    for heights in np.array([[1, 1, 0, 1], np.ones(4)]):
+        image = rng.normal(strokes @ heights[:, None], 0.1, (130, 120))
+        detection = np.where(is_lettered, np.nan, 0.95 * heights[lines.line])
+        of_images.append(measure_appearance(image, lines, lines.points[:, :2], detection))
+    known = Appearance.stack(of_images), lines, 2 * ["BF-STEM"], np.eye(2, 3)
+    assert judge_lines(*known).verdicts[2, 0] in EXTINCT  # if it had only left the image
+    covered = judge_lines(*known, is_covered=is_lettered).verdicts[2]
+    assert covered[0] == Verdict.OUTSIDE and covered[1] in SHOWN
+
+
 def test_one_foreign_line_spares_the_others_but_many_do_not():
     lone = foreign.find_foreign_lines(np.array([5, 2, 0, 0, 0, np.nan]), np.ones(6))
     assert lone.fraction == 0 and np.flatnonzero(lone.credit < 1).tolist() == [0]

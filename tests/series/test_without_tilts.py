@@ -9,6 +9,7 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.engines.multiview.cameras import project
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
 from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
+from hyperspy_stereo.lines.series.record import measured_image
 from hyperspy_stereo.series.reading.points import check_marks
 from tests.multiview.drawn_views import draw_arcs
 from tests.series.drawn_figure import (
@@ -207,3 +208,16 @@ def test_points_place_an_image_that_the_command_cannot_place(tmp_path, capsys):
     # 110 and 200 may stand for their families, so that [010] is only the first of its set.
     likeliest = [answer.vectors[0].tolist() for answer in list_answers(network) if answer.basis]
     assert [0, 1, 0] in likeliest
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_figures_show_the_measured_pixels_of_a_masked_area(tmp_path):
+    panels = np.array(draw_panels())
+    panels[:, -24:] = panels.max()  # a white margin
+    network = reconstruct_series(as_signals(panels), "Fe", g=G, mode="BF-TEM")
+    loaded = load(network.save(tmp_path / "lines.npz"))
+    shown = measured_image(loaded.series, 0)
+    assert (shown[-20:] > np.percentile(shown[:-30], 99)).all()
+    assert loaded.series.images[0][-20:].mean() < np.percentile(shown[:-30], 90)
+    np.testing.assert_array_equal(shown[:-30], loaded.series.images[0][:-30])

@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.engines.multiview.overlay.marks import Marks
-from hyperspy_stereo.engines.multiview.preparing import bin_and_mask, binning_for
+from hyperspy_stereo.engines.multiview.preparing import bin_and_mask, binned, binning_for
 
 if TYPE_CHECKING:
     from hyperspy_stereo.engines.multiview.patterns.indexing import PatternIndexing
@@ -40,6 +40,8 @@ class RecordedImage:
         Names of its files.
     mode : str
         The imaging mode, one of ``image.modes.MODES``.
+    unfilled : (H, W) float32 ndarray or None
+        The `intensity` with the measured values of its invalid pixels, for figures.
     """
 
     name: str
@@ -51,6 +53,7 @@ class RecordedImage:
     fingerprint: str
     sources: list[str]
     mode: str = "BF-STEM"
+    unfilled: np.ndarray | None = None
 
     @property
     def origin(self) -> float:
@@ -59,7 +62,9 @@ class RecordedImage:
 
     def inverted(self) -> RecordedImage:
         """Return the positive of a negative, with the same range of values."""
-        return replace(self, intensity=self.intensity.max() + self.intensity.min() - self.intensity)
+        total = self.intensity.max() + self.intensity.min()
+        unfilled = None if self.unfilled is None else total - self.unfilled
+        return replace(self, intensity=total - self.intensity, unfilled=unfilled)
 
     def binned(self, factor: int | None = None) -> RecordedImage:
         """Return the image binned further, by default to the pixels of the contrast fit."""
@@ -74,6 +79,7 @@ class RecordedImage:
             is_valid=is_valid,
             step=factor * self.step,
             binning=factor * self.binning,
+            unfilled=None if self.unfilled is None else binned(self.unfilled, factor),
         )
 
 

@@ -50,6 +50,7 @@ LATER = (
 )
 PREFIX = "series_"
 UNKNOWN_G = "(?)"
+INK_PERCENTILES = (0.05, 99.95)
 
 
 class Choice(IntEnum):
@@ -284,11 +285,24 @@ def choices_of(series: Series) -> np.ndarray:
     return series.chosen_by
 
 
+def measured_image(series: Series, index: int) -> np.ndarray:
+    """Return an image for the eye: with its lettering and margins, which the search fills in."""
+    image, arrays = series.images[index], series._posed_arrays
+    if f"covered{index}" not in arrays:
+        return image
+    # Ink saturates, as it would else take the grey levels from the specimen.
+    black, white = np.percentile(image, INK_PERCENTILES)
+    measured = image.copy()
+    covered = np.nan_to_num(arrays[f"covered{index}"], nan=black)
+    measured[~arrays[f"is_valid{index}"]] = covered.clip(black, white)
+    return measured
+
+
 def first_image(network: LineSet) -> np.ndarray | None:
     """Return the first image of a series, unless the network has a refocused one to be drawn on."""
     if network.series is None or not network.series.images or network.refocused_image is not None:
         return None
-    return network.series.images[0]
+    return measured_image(network.series, 0)
 
 
 def reflection_labels(network: LineSet) -> list[str]:

@@ -24,6 +24,7 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import (
     choose_recordings,
+    measured_image,
     recording_noun,
     reflection_labels,
     step_units,
@@ -161,7 +162,7 @@ def draw_scan(
     """Draw one recording with its g and the numbers of some lines; return all lines in its px."""
     series = network.series
     assert series is not None
-    image = series.images[index]
+    image = measured_image(series, index)
     show_recording(ax, image)
     ax.set_axis_off()
     ax.set_autoscale_on(False)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 
 import numpy as np
 
-from hyperspy_stereo.lines.series.record import Series, series_of
+from hyperspy_stereo.lines.series.record import Series, measured_image, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -88,7 +88,7 @@ def crop_line(
     side = _choose_side(paths, series)
     path = paths[:, image]
 
-    measured = shown = series.images[image]
+    measured, shown = series.images[image], measured_image(series, image)
     step = float(series.steps[image])
     if source != "recorded":
         match = series.matches[image]

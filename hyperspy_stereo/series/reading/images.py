@@ -397,4 +397,5 @@ def _recorded(
         (height, width),
         image_fingerprint(original),
         sources_of(signal),
+        unfilled=None if is_valid.all() else preparing.binned(original, binning),
     )

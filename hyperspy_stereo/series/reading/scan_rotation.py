@@ -128,7 +128,14 @@ def rotate_back(image: RecordedImage, rotation: float) -> RecordedImage:
     intensity, is_valid = bin_and_mask(intensity, weight < MIN_VALID_WEIGHT, 1)
     height, width = is_valid.shape
     shape = height * image.binning, width * image.binning
-    return replace(image, intensity=intensity, is_valid=is_valid, original_shape=shape)
+    measured = image.intensity if image.unfilled is None else image.unfilled
+    return replace(
+        image,
+        intensity=intensity,
+        is_valid=is_valid,
+        original_shape=shape,
+        unfilled=ndi.rotate(measured, rotation, order=1, cval=np.nan),
+    )
 
 
 def _extract_details(image: RecordedImage, step: float) -> np.ndarray:

@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
-from hyperspy_stereo.lines.series.record import is_by_geometry, series_of
+from hyperspy_stereo.lines.series.record import is_by_geometry, measured_image, series_of
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
 from hyperspy_stereo.series.reading.pixels import check_kind, image_of
@@ -139,7 +139,7 @@ def open_image(lines: DislocationNetwork, index: int) -> tuple[ImageEvidence, Ot
     known = line_maps[swept], series.reflections[swept], poses[swept] @ to_first
     cores = sweep_cores(*known, index - swept.start, faces, step, corner)
 
-    evidence = ImageEvidence(series.images[index], corner, cores)
+    evidence = ImageEvidence(measured_image(series, index), corner, cores)
     pose = step * poses[index]
     pose[:, :3] /= lines.view_geometry.scan_step
     pose[:2, 3] += step * corner

@@ -140,7 +140,9 @@ class Area:
             box = np.s_[top:bottom, left:right]
             if min(image.is_valid[box].shape) < MIN_SIDE_PX or not image.is_valid[box].any():
                 raise RegionError(image.name)
-            part = replace(image, intensity=image.intensity[box], is_valid=image.is_valid[box])
+            part = replace(
+                image, intensity=image.intensity[box], is_valid=image.is_valid[box], unfilled=None
+            )
             parts.append(part)
             boxes.append(box)
             corner += image.step * np.array([left, top])

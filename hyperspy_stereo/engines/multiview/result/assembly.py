@@ -38,7 +38,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
-from hyperspy_stereo.lines.series.record import Series, is_by_geometry
+from hyperspy_stereo.lines.series.record import Series, is_by_geometry, is_in_each_field
 from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE, find_hidden_vectors
 from hyperspy_stereo.runtime.threads import in_threads
 
@@ -250,7 +250,10 @@ def judge_on_images(
 
     appearance = Appearance.stack(in_threads(measure_image, range(len(recordings.images))))
     is_blank = np.array(in_threads(find_blank_points, range(len(recordings.images))))
-    return judge_lines(appearance, resampled, modes, recordings.reflections, trust.T, is_blank)
+    is_covered = (np.isnan(detection) & is_in_each_field(positions, recordings.shapes)).T
+    return judge_lines(
+        appearance, resampled, modes, recordings.reflections, trust.T, is_blank, is_covered
+    )
 
 
 def _add_judgement(network: LineSet, judgement: Judgement) -> None:

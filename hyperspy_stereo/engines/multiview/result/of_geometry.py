@@ -103,15 +103,20 @@ def _pose_image(
     step = factor * image.step
     corner = origin + image.step * (first + (factor - 1) / 2)
     offset = corner / working_pixel - view.corner
+    is_valid = np.asarray(image.is_valid[box].reshape(blocks).all(axis=(1, 3)))
+    covered = None
+    if image.unfilled is not None:
+        covered = image.unfilled[box].reshape(blocks).mean(axis=(1, 3))[~is_valid]
     return PosedImage(
         intensity=image.intensity[box].reshape(blocks).mean(axis=(1, 3), dtype=np.float32),
-        is_valid=np.asarray(image.is_valid[box].reshape(blocks).all(axis=(1, 3))),
+        is_valid=is_valid,
         line_map=_regrid(view.probability, step / working_pixel, offset, (height, width)),
         step=step,
         corner=corner,
         pose=pose,
         mode=image.mode,
         foil=foil,
+        covered=covered,
     )
 
 

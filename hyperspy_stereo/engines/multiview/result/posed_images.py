@@ -58,6 +58,8 @@ class PosedImage:
         Orientation of the crystal in the image; None if its g or its tilt is not known.
     noted_g, noted_azimuth : (int, int, int) and float
         The reflection and its direction in degrees, for an image without an orientation.
+    covered : (n,) ndarray or None
+        The measured values of the pixels that are not valid, which `intensity` has filled in.
     """
 
     intensity: np.ndarray
@@ -70,6 +72,7 @@ class PosedImage:
     foil: FoilOrientation | None
     noted_g: tuple[int, ...] = (0, 0, 0)
     noted_azimuth: float = np.nan
+    covered: np.ndarray | None = None
 
     @property
     def to_pixels(self) -> np.ndarray:
@@ -174,6 +177,8 @@ class PosedImages:
         for number, image in enumerate(self.images):
             arrays[f"is_valid{number}"] = image.is_valid
             arrays[f"line_map{number}"] = np.rint(MAX_LEVEL * image.line_map).astype(np.uint8)
+            if image.covered is not None:
+                arrays[f"covered{number}"] = image.covered
             if image.foil is not None:
                 arrays |= orientation_arrays(f"orientation{number}", image.foil)
         return arrays
@@ -196,6 +201,7 @@ class PosedImages:
                 foil=restore_orientation(f"orientation{number}", arrays) if has_foil else None,
                 noted_g=tuple(series.reflections[number]),
                 noted_azimuth=series.azimuths[number],
+                covered=arrays.get(f"covered{number}"),
             )
             images.append(image)
         return cls(

@@ -49,11 +49,12 @@ def judge_lines(
     reflections: np.ndarray,
     trust: np.ndarray | float = 1.0,
     is_blank: np.ndarray | bool = False,
+    is_covered: np.ndarray | bool = False,
 ) -> Judgement:
     """Judge each line as a whole; of the `reflections` (S, 3), it only matters which are equal.
 
     The `trust` (S, L) is below 1 where the position of a line in an image is uncertain. A line is
-    not called extinct in an image that `is_blank` (S, N) at most of its points.
+    not called extinct in an image that `is_blank` or `is_covered` (S, N) at most of its points.
     """
     inputs = list_inputs(appearance, lines, modes)
     n_inside = lines.sum(inputs.is_inside)
@@ -80,8 +81,9 @@ def judge_lines(
     is_faint = is_blanked | find_faint_areas(neighbours, is_shown, is_extinct)
     amplitude = average(appearance.strengths[:, 2], appearance.clearance) ** 2
     detection = average(appearance.detection, appearance.clearance)
+    is_hidden = lines.sum(is_covered * ~inputs.is_inside) > n_inside
     conditions = {
-        Verdict.OUTSIDE: ~is_in_view,
+        Verdict.OUTSIDE: ~is_in_view | (is_extinct & is_hidden),
         Verdict.OVERLAPPED: is_unclear & is_crowded,
         Verdict.BEND_CONTOUR: (is_unclear & is_shaded) | is_drowned,
         Verdict.FAINT_AREA: is_extinct & is_faint,
