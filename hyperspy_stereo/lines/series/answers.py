@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.series.open_signs import (
     unsigned_label,
     vectors_up_to_sign,
 )
-from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_of
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
     MIN_VISIBLE_G_DOT_B,
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 # Probabilities among the candidates, for a line that is one true dislocation:
 MIN_SET_PROBABILITY = 0.95
-MIN_FITTED_SET_PROBABILITY = 0.99  # after a fit of the contrast; times `RELIABILITY` it is 0.95
 MIN_DEPTHLESS_SET_PROBABILITY = 0.9  # extinctions alone are less sure of themselves
 MIN_CLASS_PROBABILITY = 0.75
 RELIABILITY = 0.96  # of a set or a class that has no rival
@@ -91,7 +90,6 @@ def list_answers(network: LineSet) -> list[Answer]:
     has_extinction = is_extinct @ is_hidden.T
     is_depthless = find_depthless_lines(network)
     roles = line_roles(network)
-    with_depth = MIN_SET_PROBABILITY if is_by_geometry(network) else MIN_FITTED_SET_PROBABILITY
 
     for line in np.flatnonzero(probability.any(axis=1) | is_given.any(axis=1)):
         chosen = np.flatnonzero(is_given[line])
@@ -105,7 +103,7 @@ def list_answers(network: LineSet) -> list[Answer]:
             of_set = probability[line, chosen[0]]
             in_class = chosen[0]
         else:
-            wanted = MIN_DEPTHLESS_SET_PROBABILITY if is_depthless[line] else with_depth
+            wanted = MIN_DEPTHLESS_SET_PROBABILITY if is_depthless[line] else MIN_SET_PROBABILITY
             chosen = _choose_set(relative, wanted, is_allowed[line])
             of_set = RELIABILITY * relative[chosen].sum()
             in_class = of_class.argmax()

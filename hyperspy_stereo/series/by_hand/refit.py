@@ -41,6 +41,7 @@ from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
@@ -304,7 +305,7 @@ def _describe_arms(
     calibration = image_calibration() if cores is None else cores.cores.calibration
     probability = vector_probabilities(state, evidence, calibration, is_fixed)
     has_texture = SeriesMetadata(before).registered_by == "texture"
-    probability = temper(probability, calibration, has_texture)
+    probability = temper(probability, calibration, has_texture and not has_void_depths(before))
     for number, arm in enumerate(state.arms):
         # The series has chosen one vector on both sides of a touch; here each side stands alone.
         earlier = series.probability[stretches[number].points[0]]

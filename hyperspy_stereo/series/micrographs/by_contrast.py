@@ -137,8 +137,9 @@ def as_network(
     steps = [image.step for image in area.images]
     record["binning"] = np.rint(np.divide(steps, record["pixel_size_nm"])).astype(int)
     parts = [image.intensity[part.box] for image, part in zip(area.images, fit.parts, strict=True)]
+    has_sure_depths = bool(fit.has_face.any()) and fit.prediction.passed is not False
     segments = list_segments(
-        state, fit.evidence, calibration, record["min_probability"], parts, bool(fit.has_face.any())
+        state, fit.evidence, calibration, record["min_probability"], parts, has_sure_depths
     )
     for points, sigma, confidence, _ in fit.unexplained:
         segments.append(Segment.without_vector(state, points, sigma, np.array(confidence)))

@@ -122,11 +122,14 @@ def share_probability(
 
 
 def temper(
-    probability: np.ndarray, calibration: SeriesCalibration, has_texture: bool
+    probability: np.ndarray, calibration: SeriesCalibration, has_sure_depths: bool
 ) -> np.ndarray:
-    """Return the probabilities (M, K) of vectors as they hold for this kind of record."""
+    """Return the probabilities (M, K) of vectors as they hold for this kind of record.
+
+    The depths in images are sure if a texture has registered them and no check has failed.
+    """
     are_images = isinstance(calibration, ImageCalibration)
-    if are_images and has_texture:
+    if are_images and has_sure_depths:
         return probability
     certainty = probability.max(axis=1, keepdims=True)
     held = np.interp(certainty, *(HELD_WITHOUT_TEXTURE if are_images else HELD_FOR_SCANS))

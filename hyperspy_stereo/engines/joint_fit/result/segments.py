@@ -123,7 +123,7 @@ def list_segments(
     calibration: SeriesCalibration,
     min_probability: float,
     images: Sequence[np.ndarray] = (),
-    has_texture: bool = True,
+    has_sure_depths: bool = True,
 ) -> list[Segment]:
     """Return the segments of a state, the longest first; fitted `images` add their visibility."""
     parts = list_parts(state, evidence, calibration)
@@ -137,7 +137,7 @@ def list_segments(
     if images and parts:
         by_visibility = weigh_by_visibility(state, images, [arm.points for arm in arms])
         probabilities = pool_opinions(probabilities, by_visibility)
-    probabilities = temper(probabilities, calibration, has_texture)
+    probabilities = temper(probabilities, calibration, has_sure_depths)
     is_given = find_given(arms, state.vectors.uvw, probabilities.max(axis=1), min_probability)
     segments = []
     for number, part in enumerate(parts):
