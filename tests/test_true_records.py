@@ -26,6 +26,7 @@ pytestmark = pytest.mark.usefixtures("reports_without_figures")
 
 SIDE, STEP_NM, SEMI_ANGLE_MRAD = 40, 3.0, 60.0
 NUMBER = r"(-?\d+(?:\.\d+)?)"
+NAME_OF_SUBJECT = re.compile(r" \[[^][]+\]$")  # which a warning adds to its doubt
 SUFFIXES = (".npz", ".vtp", ".csv")
 CHANGES = {
     "unit": lambda lines: lines.rescale(units="µm"),
@@ -62,7 +63,9 @@ def shown_warnings():
         warnings.simplefilter("always", UserWarning)
         yield texts
     own = [each for each in caught if issubclass(each.category, UserWarning)]
-    texts += [" ".join(str(each.message).split()) for each in own]
+    for each in own:
+        text = " ".join(str(each.message).split())
+        texts.append(NAME_OF_SUBJECT.sub("", text))
 
 
 def reloaded(saved, folder, suffix=".hspy", lazy=False):

@@ -15,6 +15,7 @@ from hyperspy_stereo.engines.light_field.by_hand.change import Change, changed_n
 from hyperspy_stereo.engines.light_field.by_hand.corrections import extend_line, traces_of
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import AlignmentWarning, ImageQualityWarning
 from hyperspy_stereo.widgets.inspector.section import depth_jumps
 
@@ -205,7 +206,7 @@ def test_a_line_drawn_where_there_is_none_warns_and_says_so_in_the_record(editor
 @pytest.mark.slow
 def test_a_warning_is_shown_once(editor):
     assert editor.widget is not None
-    editor._try(lambda: [warnings.warn("Too dark.", ImageQualityWarning, 1) for _ in range(2)])
+    editor._try(lambda: [report_doubt("Too dark.", ImageQualityWarning) for _ in range(2)])
     assert editor._panel.status.value.count("Too dark.") == 1
 
 
