@@ -90,7 +90,7 @@ def time_marks(side: int) -> str:
     """Return the median and the longest time from a click to the compressed picture."""
     editor = draw_crowded_map(side).edit(thickness=100)
     n_lines = len(editor.lines.lines)
-    canvas = editor.widget.children[0]
+    canvas = editor.widget.children[0].children[0]
     positions = [line[len(line) // 2] for line in editor.lines.lines[::97][:N_TIMED_MARKS]]
     seconds = []
     for position in positions:

@@ -31,6 +31,7 @@ from hyperspy_stereo.command.receipt import (
 )
 from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.tables import as_text_cell
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.runtime.cluster import as_finished
 from hyperspy_stereo.runtime.doubts import collect_doubts
@@ -224,5 +225,4 @@ def _write_summary(out: Path, rows: list[Row]) -> bool:
 def _cell(value: Any) -> Any:
     if isinstance(value, float):
         return "" if value != value else f"{value:.6g}"
-    text = " | ".join(value) if isinstance(value, list) else str(value)
-    return f"'{text}" if text.startswith(("=", "+", "-", "@")) else text  # else a formula
+    return as_text_cell(" | ".join(value) if isinstance(value, list) else str(value))

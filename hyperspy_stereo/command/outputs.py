@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.console import print_row, print_warning
 from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.tables import write_csv
 from hyperspy_stereo.files.writing import (
     check_unlocked,
     check_writable,
@@ -256,7 +257,7 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
         write_table(network.junction_table(), out / "junctions.csv")
         write_table(network.dislocation_table(), out / "dislocations.csv")
     if network.n_lines:
-        network.evidence_table(path=out / EVIDENCE_TABLE)
+        network.evidence_table("all", path=out / EVIDENCE_TABLE)
         save_figure(network.plot_evidence(), out / EVIDENCE_FIGURE)
 
 
@@ -300,8 +301,7 @@ def _match_figure(match: Match) -> Figure:
 
 def write_table(table: pd.DataFrame, path: Path) -> None:
     """Write a table with columns for its units."""
-    text = table.assign(**table.attrs).to_csv(index=False, lineterminator="\n")
-    write_file(path, "\ufeff" + text)  # with the mark, a spreadsheet reads arrows and g·b
+    write_csv(path, table.assign(**table.attrs))
 
 
 def save_figure(figure: Any, path: Path) -> None:

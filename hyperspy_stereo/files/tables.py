@@ -1,47 +1,55 @@
-"""Write tables of numbers as ``.csv``, in the form that `text_table` reads."""
+"""Write results as plain ``.csv`` tables, which `text_table` reads again."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-END_KEY = "end"
-END_MARK = f'# {END_KEY}: "of the table"'
-BLOB_WIDTH = 120
-JSON_STRING = re.compile(r'"((?:[^"\\]|\\.)*)"')
-# Within a string: what would end a cell of a spreadsheet, and what would begin a formula.
-UNSAFE = re.compile(r"\\.|[,;]|^ *[-+=@]")
+from hyperspy_stereo.files.writing import write_file
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+RECORD = "record"  # the last column, whose JSON describes the table
+N_RECORDS = 6  # rows that have it
+MAX_CELL_CHARACTERS = 32_000  # Excel cuts longer cells
+CONTINUED = "|"  # begins a further cell of a long record, which so is no formula
+# What would begin a formula in a spreadsheet that splits its rows at semicolons.
+BEFORE_FORMULA = re.compile(r';(?=[ \\"]*[-+=@])')
 
 
-def table_text(
-    description: Mapping[str, Any],
-    columns: Mapping[str, np.ndarray],
-    blob: str = "",
-    blob_title: str = "",
-) -> str:
-    """Return lines ``# key: JSON``, the columns, any base64 `blob`, and a mark of the end."""
-    lines = [f"# {key}: {inert_json(value)}" for key, value in description.items()]
-    lines.append(",".join(columns))
-    rows: Iterable[tuple] = zip(*(column.tolist() for column in columns.values()), strict=True)
-    # The repr of a float is the shortest text that reads back as the same number.
-    lines += [",".join(map(repr, row)) for row in rows]
-    if blob:
-        lines.append(f"# {blob_title}:")
-        lines += [f"#@{blob[at : at + BLOB_WIDTH]}" for at in range(0, len(blob), BLOB_WIDTH)]
-    return "\n".join([*lines, END_MARK]) + "\n"
+def as_text_cell(text: str) -> str:
+    """Return a user's text so that a spreadsheet shows it, and does not compute it."""
+    return f"'{text}" if text.lstrip(' \\"').startswith(tuple("-+=@")) else text
 
 
-def inert_json(value: Any) -> str:
-    """Return JSON whose strings a spreadsheet neither splits into cells nor computes."""
+def write_csv(path: Path, table: pd.DataFrame) -> Path:
+    """Write a table in UTF-8, with the mark by which a spreadsheet knows that."""
+    text = table.to_csv(index=False, lineterminator="\n")
+    return write_file(path, text.encode("utf-8-sig", "backslashreplace"))
 
-    def escaped(match: re.Match) -> str:
-        text = match[0]
-        if text.startswith("\\") and text != '\\"':
-            return text
-        return "".join(f"\\u{ord(letter):04x}" for letter in text.removeprefix("\\"))
 
-    return JSON_STRING.sub(lambda string: f'"{UNSAFE.sub(escaped, string[1])}"', json.dumps(value))
+def write_described_table(path: Path, table: pd.DataFrame, description: Mapping[str, Any]) -> Path:
+    """Write a table with its units, and with its `description` in a few rows from first to last.
+
+    So most rows may be deleted, and the last one marks a whole file.
+    """
+    table = table.assign(units=as_text_cell(_to_inert_json(description["units"])[1:-1]))
+    if table.empty:
+        table = table.reindex([0])
+    record = _to_inert_json(description)
+    rows = np.linspace(0, len(table) - 1, N_RECORDS).astype(int)
+    for number, start in enumerate(range(0, len(record), MAX_CELL_CHARACTERS), 1):
+        part = record[start : start + MAX_CELL_CHARACTERS]
+        table[RECORD if number == 1 else f"{RECORD}_{number}"] = ""
+        table.iloc[rows, -1] = part if number == 1 else CONTINUED + part
+    return write_csv(path, table)
+
+
+def _to_inert_json(value: Any) -> str:
+    return BEFORE_FORMULA.sub(r"\\u003b", json.dumps(value, ensure_ascii=False))

@@ -14,31 +14,33 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.files.tables import END_KEY, END_MARK
+from hyperspy_stereo.files.tables import CONTINUED, RECORD
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
 DECIMAL_COMMA = re.compile(r"\s*[-+]?\d*,\d+([eE][-+]?\d+)?\s*")
 THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")  # 54,064 may be that, 0,064 cannot
 TRUTH = {"true": "1", "false": "0"}
+KNOWN_NAMES = {"x", "y", "z", "r", "counts", "expected"}  # two of them tell the row of names
 FAR = 100  # sides of the picture, from its corner: further away lies no point
 
 
 class Description(dict[str, Any]):
-    """Values of the lines that describe a table; the error of a missing one says what to do."""
+    """Values that describe a table; the error of a missing one says what to do."""
 
     def __missing__(self, key: str) -> Any:
-        raise ValueError(
-            f"the line '# {key}: ...' is missing or was changed: copy it from the file as saved"
-        )
+        raise ValueError(f"its description lacks {key!r}: copy that from the file as it was saved")
 
 
 class TextTable:
-    """A table with names of its columns, and lines ``# key: JSON`` that describe it."""
+    """A table with names of its columns, and the JSON that describes it.
+
+    That is in the column ``record``. Files before version 0.11 have lines ``# key: JSON``.
+    """
 
     def __init__(self, path: Path) -> None:
         text = decoded(path.read_bytes())
-        self._file_name, self._ends_a_line = path.name, text.endswith(("\n", "\r"))
+        self.file_name, self._ends_a_line = path.name, text.endswith(("\n", "\r"))
         self._separator = _separator(text)
         self._names: list[str] = []
         self._rows: list[tuple[int, list[str]]] = []  # line and cells of the rows below the names
@@ -72,23 +74,50 @@ class TextTable:
                         RecordedWarning,
                     )
         self.blob = "".join(blob)
+        self._has_end = "end" in self.description
+        if RECORD in self._names:
+            self._read_record()
         if not self.description:
             raise ValueError(
-                "it lacks the lines '# units: ...' and so on, which describe the table: copy those "
-                "that begin with # from the file as it was saved"
+                f"it lacks its description. Copy a cell of the column {RECORD!r} from the file as "
+                "it was saved, or the lines that begin with #"
             )
 
-    def check_end(self, is_marked: bool) -> None:
+    def _read_record(self) -> None:
+        """Take the description from any row that has it whole."""
+        parts = [name for name in self._names if re.fullmatch(rf"{RECORD}(_\d+)?", name)]
+        rows_with_values = []
+        for row in self._rows:
+            cells = dict(zip(self._names, row[1], strict=False))
+            texts = [cells.pop(name, "").removeprefix(CONTINUED) for name in parts]
+            self._has_end = False
+            with suppress(json.JSONDecodeError):
+                self.description.update(json.loads("".join(texts)))
+                self._has_end = True
+            if any(cells.values()):  # an empty table has a row for its record alone
+                rows_with_values.append(row)
+        self._rows = rows_with_values
+
+    def check_end(self, is_marked: bool = True) -> None:
         """Refuse or warn of a table that lost its end; older formats had no mark of it."""
-        if END_KEY in self.description or (self._ends_a_line and not is_marked):
+        if self._has_end or (self._ends_a_line and not is_marked):
             return
-        remedy = f"copy the file again or, if it is meant so, add the line '{END_MARK}'"
         if not self._ends_a_line and is_marked:
-            raise ValueError(f"it ends within a line, without the mark of its end: {remedy}")
+            raise ValueError("it ends within a line, without the mark of its end: copy it again")
         report_doubt(
-            f"{self._file_name} may have lost its end, after {len(self._rows)} rows: {remedy}.",
+            f"{self.file_name} may have lost its end, after {len(self._rows)} rows: copy the file "
+            "again, unless you deleted its last rows.",
             RecordedWarning,
         )
+
+    def has_column(self, name: str) -> bool:
+        """Return whether the table has a column of a name."""
+        return name in self._names
+
+    def texts(self, name: str) -> list[str]:
+        """Return the cells of a column, which are empty if it is missing."""
+        rows = (dict(zip(self._names, cells, strict=False)) for _, cells in self._rows)
+        return [row.get(name, "").strip() for row in rows]
 
     def optional_columns(self, names: Sequence[str]) -> np.ndarray:
         """Return the numbers of some columns; NaN where a column or a number is missing."""
@@ -126,7 +155,7 @@ class TextTable:
             except ValueError as error:
                 raise ValueError(f"line {line} of the file: {error}") from None
         shape = self.description.get("image_shape")
-        if self._separator != "," and shape and len(table):
+        if self._separator != "," and shape and len(table) and "x" in names:
             reach = np.abs(table[:, [names.index("x"), names.index("y")]]).max()
             if reach > FAR * max(shape) * self.description["pixel_size"]:
                 raise ValueError(
@@ -155,8 +184,8 @@ def _separator(text: str) -> str:
 
 
 def _has_names(row: list[str]) -> bool:
-    return len({"x", "y", "z"}.intersection(_plain(row))) > 1
+    return len(KNOWN_NAMES.intersection(_plain(row))) > 1
 
 
 def _plain(cells: list[str]) -> list[str]:
-    return [cell.strip().casefold() for cell in cells]
+    return [cell.strip().lstrip("\ufeff").casefold() for cell in cells]

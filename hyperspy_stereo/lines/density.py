@@ -28,7 +28,11 @@ from hyperspy_stereo.scan.rectified import inside_scan
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
-NOT_CHOSEN = "not chosen"  # the reason why `keep_only` has taken lines out
+NOT_CHOSEN = "not chosen"  # the reason why a selection has left lines out
+LACKS_EVIDENCE = "is_from_table"  # below metadata.Stereo, of lines whose series or match is lost
+ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
+ONLY_CHOSEN = "none, as these are only the chosen lines of the foil"
+FROM_TABLE = "none, as a .csv does not say which length counts: load the .npz"
 
 
 @dataclass(frozen=True)
@@ -111,7 +115,7 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
         volume *= network.series.shared_fraction * SeriesMetadata(network).chosen_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
-    if counts_other_grain(network) or is_selection(network):
+    if explain_withheld_density(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (measured := measured_thickness(network)) is not None:
@@ -126,9 +130,13 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
     return float(volume), float(error / thickness)
 
 
-def is_selection(network: LineSet) -> bool:
-    """Return whether only some lines of a foil were picked, which tell nothing of its density."""
-    return NOT_CHOSEN in network._rejected
+def explain_withheld_density(network: LineSet) -> str:
+    """Return why some lines tell nothing of the density of their foil, or "" if they do."""
+    if NOT_CHOSEN in network._rejected:
+        return ONLY_CHOSEN
+    if stereo_entry(network, LACKS_EVIDENCE):
+        return FROM_TABLE
+    return ASK_FOR_GRAIN if counts_other_grain(network) else ""
 
 
 def counts_other_grain(network: LineSet) -> bool:

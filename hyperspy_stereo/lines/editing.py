@@ -47,6 +47,14 @@ def line_at(network: LineSet, views: EditedViews, place: ArrayLike) -> tuple[int
     raise ValueError(f"No line lies within {REACH:g} px of x = {x:.0f}, y = {y:.0f}.")
 
 
+def band_corners(start: ArrayLike, end: ArrayLike, edge: ArrayLike) -> np.ndarray:
+    """Return the closed outline (5, 2) of a band from `start` to `end`, through `edge`."""
+    along = np.subtract(end, start)
+    normal = along[::-1] * (-1, 1) / max(float(np.hypot(*along)), 1.0)
+    across = normal * (normal @ np.subtract(edge, start))
+    return np.add(start, [across, along + across, along - across, -across, across])
+
+
 def ridge_path(image: np.ndarray, start: ArrayLike, end: ArrayLike) -> np.ndarray:
     """Follow a dark or bright line in an image from one place (x, y) to another; (n, 2), px."""
     from skimage.filters import sato

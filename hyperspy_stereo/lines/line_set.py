@@ -95,6 +95,7 @@ class LineSet(Calibrated, WithProvenance):
         self.fit: RefinedLines | None = None  # of a joint fit
         #: (N, 3): Burgers vector [uvw] of the step from each point to the next; NaN where unknown.
         self.burgers: np.ndarray | None = None
+        self._open_vectors: np.ndarray | None = None  # ±b of a table, which has no `series`
         #: How well the lines explain their scan; None unless they were refined against it.
         self.match: Match | None = None
         #: Where and how each scan of ``reconstruct_series`` shows the lines; else None.
@@ -284,16 +285,18 @@ class LineSet(Calibrated, WithProvenance):
         points : (N,) array_like of bool, optional
             Whether to keep each point. The remaining lines are numbered anew.
         lines : int or sequence of int, optional
-            In place of `points`, the numbers that figures print. These lines keep their numbers.
+            In place of `points`, the numbers that figures print. These lines keep their numbers,
+            and as a selection they have no density.
 
         Examples
         --------
         >>> network.keep(lines=[3, 7, 12]).dislocation_table()  # doctest: +SKIP
         """
+        from hyperspy_stereo.lines.density import NOT_CHOSEN
         from hyperspy_stereo.lines.selection import selected_lines, selected_part
 
         if lines is not None and points is None:
-            part = selected_lines(self, find_numbered_lines(self, lines))
+            part = selected_lines(self, find_numbered_lines(self, lines), NOT_CHOSEN)
         elif points is not None and lines is None:
             part = selected_part(self, points)
         else:

@@ -16,13 +16,14 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
-from hyperspy_stereo.files.tables import table_text
+from hyperspy_stereo.files.tables import write_described_table
 from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.lines.record import edited_table
+from hyperspy_stereo.lines.density import LACKS_EVIDENCE
+from hyperspy_stereo.lines.record import edited_table, point_table
 from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
@@ -48,11 +49,11 @@ FORMAT = "hyperspy_stereo dislocation network"
 # 16 no faults, no lines that are set aside, and no roles of lines,
 # 17 no images that are not placed,
 # 18 no names of lines, no chosen area, no marked lines and no confirmed faults,
-# 19 not the pixels that lettering covers.
+# 19 not the pixels that lettering covers, and its .csv ended in all arrays as base64.
 VERSION = 20
-COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
+FIRST_PLAIN_TABLE = 20  # the version from which a .csv has only what its columns show
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
-SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing
+SAVED = "saved_"  # before the name of such an array as an earlier .csv had it, before any editing
 SAMPLE_BYTES = 4096  # of an array, which tell whether it is worth compressing in a hurry
 MAX_COMPRESSED_FRACTION = 0.4
 
@@ -64,8 +65,10 @@ def save_network(network: LineSet, path: str | Path, overwrite: bool = True) -> 
     if suffix == ".npz":
         with replacing(path) as temporary:
             temporary.write_bytes(network_to_bytes(network, with_images=True))
+    elif suffix == ".csv":
+        write_described_table(path, point_table.tabulate_points(network), _describe_table(network))
     else:
-        write_file(path, _to_csv(network) if suffix == ".csv" else _to_vtp(network))
+        write_file(path, _to_vtp(network))
     return path
 
 
@@ -242,51 +245,49 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     return arrays, meta
 
 
-def _to_csv(network: LineSet) -> str:
-    """Rows of points; what has no column as text lines at the end."""
-    arrays, meta = network_state(network)
-    rows = {name: arrays.pop(name) for name in ROW_ARRAYS}
-    values = (rows["line"], *rows["points"].T, rows["sigma"], rows["confidence"])
-    columns = dict(zip(COLUMNS, values, strict=True))
-    if network.view_geometry.is_rotated_scan:
-        upright = network.view_geometry.upright(network.points)
-        columns |= {"scan_x": upright[:, 0], "scan_y": upright[:, 1]}
+def _describe_table(network: LineSet) -> dict[str, Any]:
+    """Return all plain values of a network, but for those that belong to arrays."""
+    _, meta = network_state(network)
+    meta.pop("fit", None)
+    meta |= {"views": 0, "points": len(network.points), "provenance": network.provenance}
+    stereo = meta["provenance"].setdefault("Stereo", {})
+    if network.series is not None or network.match is not None:
+        stereo[LACKS_EVIDENCE] = True
+    if "Series" in stereo:  # all other entries describe its arrays
+        stereo["Series"] = {key: stereo["Series"].get(key) for key in ("kind", "depth_advice")}
     if kind_of(network).has_open_signs:
-        vectors = np.nan_to_num(vectors_up_to_sign(network))
-        columns |= dict(zip(("b_u", "b_v", "b_w"), vectors.T, strict=True))
-        columns["sign_is_open"] = has_open_sign(network).astype(int)
         treatment = "They have 1 in sign_is_open and the likelier sign in b_u b_v b_w."
         meta["burgers_signs"] = _describe_vectors(network, treatment)
-    if lacks_depth(network).any():
-        columns["has_depth"] = (~lacks_depth(network)).astype(int)
-    blob = ""
-    if arrays or "scan_x" in columns:  # the saved rows tell what was edited
-        arrays |= {SAVED + name: array for name, array in rows.items()}
-        blob = base64.b64encode(_compress(arrays)).decode("ascii")
-    return table_text(meta, columns, blob, "all that has no column (base64 of an .npz)")
+    return meta
 
 
 def _from_csv(cls: type[AnyLines], path: Path) -> AnyLines:
     text = TextTable(path)
-    check_format(text.description, FORMAT, VERSION)
-    text.check_end(is_marked=text.description["version"] > 1)
-    table = text.columns(COLUMNS)
-    rows = {
-        "line": edited_table.renumber_lines(table[:, 0]),
-        "points": table[:, 1:4],
-        "sigma": table[:, 4],
-        "confidence": table[:, 5],
-    }
+    meta = text.description
+    check_format(meta, FORMAT, VERSION)
+    text.check_end(is_marked=meta["version"] > 1)
+    rows = point_table.read_points(text)
+    if meta["version"] < FIRST_PLAIN_TABLE:
+        return _from_encoded_csv(cls, text, rows)
+    meta["provenance"] = json.dumps(meta["provenance"])
+    return point_table.complete_from_table(_from_state(cls, rows, meta), text)
+
+
+def _from_encoded_csv(
+    cls: type[AnyLines], text: TextTable, rows: dict[str, np.ndarray]
+) -> AnyLines:
+    """Read an earlier file, whose encoded end has all arrays, and the rows as they were saved."""
+    name = text.file_name
     arrays = _arrays_of(base64.b64decode(text.blob)) if text.blob else {}
-    saved_rows = {name: arrays.get(SAVED + name, rows[name]) for name in ROW_ARRAYS}
+    saved_rows = {key: arrays.get(SAVED + key, rows[key]) for key in ROW_ARRAYS}
     saved = _from_state(cls, arrays | saved_rows, text.description)
     if SAVED + "points" in arrays:
         in_scan = text.optional_columns(("scan_x", "scan_y"))
-        rows["points"] = edited_table.merge_scan_columns(saved, rows["points"], in_scan, path.name)
+        rows["points"] = edited_table.merge_scan_columns(saved, rows["points"], in_scan, name)
     rounding = edited_table.MAX_ROUNDING_PX * text.description["pixel_size"]
     has_same_lines = np.array_equal(rows["line"], saved_rows["line"])
     if has_same_lines and np.allclose(rows["points"], saved_rows["points"], atol=rounding):
         vectors = text.optional_columns(("b_u", "b_v", "b_w"))
-        edited_table.warn_of_edited_vectors(saved, vectors, path.name)
+        edited_table.warn_of_edited_vectors(saved, vectors, name)
         return _from_state(cls, arrays | rows, text.description)
-    return edited_table.apply_edited_rows(saved, rows, path.name)
+    return edited_table.apply_edited_rows(saved, rows, name)

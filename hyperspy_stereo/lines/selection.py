@@ -72,9 +72,9 @@ def labelled_part(network: AnyLines, is_kept: np.ndarray, reason: str = "taken o
     return _take_points(network, is_kept, reason, keeps_labels=True)
 
 
-def selected_lines(network: AnyLines, lines: ArrayLike) -> AnyLines:
+def selected_lines(network: AnyLines, lines: ArrayLike, reason: str = "taken out") -> AnyLines:
     """Return the network of the lines with some indices, which keep their numbers."""
-    return labelled_part(network, np.isin(network.line_index, lines))
+    return labelled_part(network, np.isin(network.line_index, lines), reason)
 
 
 def _take_points(

@@ -10,11 +10,10 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
-    counts_other_grain,
+    explain_withheld_density,
     has_fitted_faces,
     has_fitted_thickness,
     has_measured_volume,
-    is_selection,
     sampling_error,
     searched_volume,
     shows_thickness,
@@ -71,8 +70,6 @@ if TYPE_CHECKING:
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
-ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
-ONLY_CHOSEN = "none, as these are only the chosen lines of the foil"
 U_NET_FACES = "as the U-Net sees the surfaces"
 SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 # What voids the depths, and with them all estimates of their accuracy.
@@ -145,10 +142,8 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         ]
     else:
         figures += small_loops
-    if is_selection(network):
-        figures.append(("density", ONLY_CHOSEN))
-    elif counts_other_grain(network):
-        figures.append(("density", ASK_FOR_GRAIN))
+    if why_withheld := explain_withheld_density(network):
+        figures.append(("density", why_withheld))
     elif not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
     stereo = network.provenance.get("Stereo", {})
@@ -198,6 +193,10 @@ def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]
 
 def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     """Return the key figures of images without tilts."""
+    if network.series is None:  # as they were read from a table
+        length = format_length(network.total_length, network.units)
+        no_depths = "depths", "none, as the images have no tilts"
+        return [no_depths, ("lines", f"{network.n_lines}"), ("length in the image", length)]
     n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
     n_sets = sum(len(answer.vectors) > 0 for answer in list_answers(network)) - n_vectors
     figures = [
@@ -214,10 +213,8 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
-    if is_selection(network):
-        return [*figures, ("density", ONLY_CHOSEN)]
-    if counts_other_grain(network):
-        return [*figures, ("density", ASK_FOR_GRAIN)]
+    if why_withheld := explain_withheld_density(network):
+        return [*figures, ("density", why_withheld)]
     if np.isnan(network.density):
         return [*figures, ("density", "needs a thickness: set_foil_thickness(...) first")]
     density = format_with_error(network.density, network.density_error, network.density_units)

@@ -11,7 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
-from hyperspy_stereo.files.tables import table_text
+from hyperspy_stereo.files.tables import write_described_table
 from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import (
     append_array,
@@ -34,8 +34,9 @@ if TYPE_CHECKING:
 
 SUFFIXES = (".csv", ".vtp", ".xyz")
 FORMAT = "hyperspy_stereo particle cloud"
-# 1 had no errors of the radius, 2 no outlines, 3 no end mark, 4 no metadata, 5 no frame of the scan
-VERSION = 6
+# 1 had no errors of the radius, 2 no outlines, 3 no end mark, 4 no metadata, 5 no frame of the
+# scan, and the .csv of 6 was described by lines that begin with #.
+VERSION = 7
 COLUMNS = (
     "x",
     "y",
@@ -55,6 +56,8 @@ COLUMNS = (
 
 def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -> Path:
     """Write a cloud to a file."""
+    import pandas as pd
+
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
     kinds.PARTICLES.check_target(path)
     if suffix == ".xyz":
@@ -82,7 +85,7 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
     }
     if suffix == ".vtp":
         return write_file(path, _vtp(rows, meta))
-    return write_file(path, table_text(meta, dict(zip(columns, rows.T, strict=True))))
+    return write_described_table(path, pd.DataFrame(rows, columns=columns), meta)
 
 
 def load_cloud(cls: type[ParticleCloud], path: str | Path) -> ParticleCloud:

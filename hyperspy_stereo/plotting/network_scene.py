@@ -22,7 +22,7 @@ from hyperspy_stereo.geometry.affine import (
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.density import has_fitted_faces
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import names_of, titles_of
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
@@ -326,13 +326,16 @@ def network_scene(
         pictures = _refocused_pictures(network, foil, np.asarray(network.refocused_image))
     else:
         pictures = face_pictures(network, foil, *views_of(images))
-    if numbers is None:
+    titles = titles_of(network)
+    if numbers is None and network.n_lines > MAX_NUMBERED_LINES and any(names := names_of(network)):
+        numbers, titles = True, names
+    elif numbers is None:
         is_numbered_elsewhere = network.refocused_image is not None or network.series is not None
         numbers = is_numbered_elsewhere and network.n_lines <= MAX_NUMBERED_LINES
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
     scene = Scene(
         foil=foil,
-        lines=replace(tubes, line_labels=tuple(labels_of(network))),
+        lines=replace(tubes, line_labels=tuple(titles)),
         bars=bars,
         labels=labels,
         pictures=pictures,

@@ -238,7 +238,7 @@ class Lines:
     # Whether each line shows its number.
     is_numbered: bool = False
     # The number that each line shows; by default its index.
-    line_labels: tuple[int, ...] = ()
+    line_labels: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -448,8 +448,8 @@ class Scene:
         if lines is None or not lines.is_numbered or len(lines.points) == 0:
             return []
         paths = np.split(lines.points, np.flatnonzero(np.diff(lines.line_index)) + 1)
-        labels = lines.line_labels or range(len(paths))
-        return list(zip(map(str, labels), paths[:MAX_NUMBERS], strict=False))
+        labels = lines.line_labels or map(str, range(len(paths)))
+        return [pair for pair in zip(labels, paths, strict=False) if pair[0]][:MAX_NUMBERS]
 
     @property
     def numbers(self) -> list[Label]:

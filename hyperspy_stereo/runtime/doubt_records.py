@@ -130,6 +130,11 @@ def write_record(stereo: dict[str, Any], doubts: Iterable[Doubt]) -> None:
         stereo["doubts"] = by_code
 
 
+def drop_doubts(stereo: dict[str, Any], code: DoubtCode) -> None:
+    """Take the doubts of one code out of the ``Stereo`` record of a result."""
+    write_record(stereo, [doubt for doubt in _read_record(stereo) if doubt.code != code])
+
+
 def _write_step(metadata: Any, step: str, doubts: list[Doubt]) -> None:
     for node in (WARNINGS, DOUBTS):
         if metadata.has_item(f"{node}.{step}"):

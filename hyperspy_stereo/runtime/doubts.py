@@ -35,6 +35,7 @@ class DoubtCode(StrEnum):
     JOINS_CONTRADICTED = auto()
     VECTOR_CONTRADICTED = auto()
     VACUUM_DIFFERS = auto()
+    LINES_UNCHECKED = auto()
 
 
 @dataclass(frozen=True)

@@ -274,6 +274,7 @@ class Micrograph(SafeSaving, Signal2D):
         views = (LazyStereoPair if hasattr(data, "dask") else StereoPair)(data, axes=axes)
         views.metadata.add_dictionary(self.metadata.as_dictionary())
         views.metadata.set_item("Signal.signal_type", StereoPair._signal_type)
+        views.tmp_parameters.add_dictionary(self.tmp_parameters.as_dictionary())  # its file
         views.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
         if (recorded := self.metadata.get_item(RECORDED)) is not None:
             views.metadata.set_item(RECORDED, Signal2D(recorded.data.reshape(shape), axes=axes))

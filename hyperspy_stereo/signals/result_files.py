@@ -41,7 +41,7 @@ def load_result_file(path: Path) -> Any:
     description = _description(path)
     if suffix == ".xyz" or cloud_files.FORMAT in description:
         return ParticleCloud.load(path)
-    if description.startswith(distribution_file.START):
+    if description.startswith(distribution_file.START) or distribution_file.FORMAT in description:
         return distribution_file.load_distribution(RadialDistribution, path)
     return DislocationNetwork.load(path)
 
@@ -59,7 +59,5 @@ def _description(path: Path) -> str:
         if path.suffix.lower() == ".vtp":
             return str(json.loads(read_metadata(read_document(path)))["format"])
         if path.suffix.lower() == ".csv":
-            lines = decoded(path.read_bytes()).splitlines()
-            starts = ("# format:", "# r in ")
-            return next((line for line in lines if line.lstrip('"').startswith(starts)), "")
+            return decoded(path.read_bytes())
     return ""

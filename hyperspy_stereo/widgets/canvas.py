@@ -50,6 +50,38 @@ def live_canvas(figure: Figure) -> Any:
     return canvas
 
 
+class MouseCanvas:
+    """Axes whose widget reports the mouse to `_moved`, `_released` and `_left`."""
+
+    _moved: Callable[[Any], None]
+    _released: Callable[[Any], None]
+    _left: Callable[[Any], None]  # a release outside of the canvas is never reported
+
+    def __init__(self, ax: Any) -> None:
+        self.ax, self.figure = ax, ax.figure
+        self._press: Any = None
+        self._is_live = self._is_dragging = False
+        self._latest = Latest()
+
+    def _connect(self) -> Any:
+        self._is_live = True
+        canvas = live_canvas(self.figure)
+        canvas.layout.width, canvas.layout.flex = f"{self.figure.bbox.width:.0f}px", "0 0 auto"
+        canvas.mpl_connect("button_press_event", self._pressed)
+        canvas.mpl_connect("button_release_event", self._released)
+        canvas.mpl_connect("motion_notify_event", self._moved)
+        canvas.mpl_connect("figure_leave_event", self._left)
+        return canvas
+
+    def _pressed(self, event: Any) -> None:
+        if event.inaxes is self.ax:
+            self._press, self._is_dragging = event, False
+
+    def _redraw(self) -> None:
+        if self._is_live:
+            self._latest.soon(self.figure.canvas.draw_idle)
+
+
 class Latest:
     """Runs only the newest of many calls, once the kernel has read all of them."""
 

@@ -8,14 +8,12 @@ from typing import Any, Self
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.lines.record.stored_lines import are_same_lines, with_typed_thickness
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.runtime.doubt_records import add_doubts
-from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
-from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.correction_panel import Code, CorrectionPanel
-from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
-from hyperspy_stereo.widgets.stored_lines import are_same_lines
+from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile, as_plain
 
 
 class Editor(CorrectionPanel):
@@ -31,7 +29,6 @@ class Editor(CorrectionPanel):
         self._fits: dict[int, DislocationNetwork] = {}  # as in `Corrections`
         self._n_final = 0  # edits whose result is known only from the file
         self._why_final = ""
-        self._needs_file = False  # whether the edits would give other lines without it
 
     @property
     def _state(self) -> DislocationNetwork:
@@ -41,8 +38,8 @@ class Editor(CorrectionPanel):
     def _state(self, lines: DislocationNetwork) -> None:
         self.lines = lines
 
-    def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
-        """Go on with the corrections of a file, which may not be of the `given` lines."""
+    def _take_up(self, file: EditFile, saved: Corrections) -> None:
+        """Go on with the corrections of a file."""
         self._check_tools([*saved.edits, *saved.later], file)
         self._fits = dict(saved.fits)
         if saved.corrected is None:
@@ -52,36 +49,13 @@ class Editor(CorrectionPanel):
             # Positions that have once fitted no line would now mean another one.
             self._unused = [edit for edit in saved.later if edit.positions]
             refusals = self._repeat([edit for edit in saved.later if not edit.positions])
-        doubts = [saved.doubt] if saved.doubt else []
-        if self._unused:
-            codes = ", ".join(edit.code for edit in self._unused)
-            fact = f"Not applied, but kept in {file.path.name}: {codes}."
-            doubts.append(" ".join([fact, *dict.fromkeys(refusals)]))
-        of_file = [Doubt(text, AlignmentWarning) for text in doubts]
-        report_doubts(of_file)
-        add_doubts(self.lines, "edit", of_file)
+        add_doubts(self.lines, "edit", self._adopt(file, saved.doubt, refusals))
         self._fits = {n: each for n, each in self._fits.items() if n < len(self._edits)}
-        self._file, self._taken_up = file, list(self._edits)
-        self._needs_file |= saved.start is not given
         if not saved.edits and not saved.later:
             self._keep([], self._start)
 
-    def _repeat(self, edits: Sequence[Edit]) -> list[str]:
-        """Make some steps; set aside those that are refused, and return why they were."""
-        refusals = []
-        for number, edit in enumerate(edits):
-            try:
-                self._carry_out(edit)
-            except ValueError as refusal:
-                refusals.append(str(refusal))
-                if not edit.positions:  # all later positions mean the lines that it would give
-                    self._unused += edits[number:]
-                    break
-                self._unused.append(edit)
-        return refusals
-
-    def _carry_out(self, edit: Edit) -> None:
-        getattr(self, edit.tool)(*edit.positions, *edit.arguments)
+    def _revive(self, state: DislocationNetwork) -> DislocationNetwork:
+        return with_typed_thickness(state, self.lines)
 
     @property
     def _scan_indices(self) -> Sequence[int]:
@@ -99,7 +73,7 @@ class Editor(CorrectionPanel):
             return
         self._edits = list(edits)
         self.lines = self._corrected_by_hand = corrected
-        self._n_final, self._needs_file = len(edits), True
+        self._n_final = len(edits)
         self._why_final = refusals[0] if refusals else "They give other lines than they did."
         self._refresh()
 
@@ -122,8 +96,7 @@ class Editor(CorrectionPanel):
         **details: Any,
     ) -> Self:
         """Go on with the `lines` that a tool has made; the `details` are those of its `Edit`."""
-        plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
-        edit = Edit(tool, plain_positions, self._scan_index, **details)
+        edit = Edit(tool, as_plain(positions), self._scan_index, **details)
         if positions:  # a step without any is not made by hand, and has a record of its own
             where = f" on {name_recording(lines, edit.scan)}" if edit.scan else ""
             lines.note_edit(edit.code + where)
@@ -160,15 +133,6 @@ class Editor(CorrectionPanel):
         on_this_scan = (step for step in self._made if step.edit.scan == self._scan_index)
         uses = (step for step in on_this_scan if step.edit.tool == tool)
         return [(step.before, np.array(step.edit.positions[0])) for step in uses]
-
-    @property
-    def code(self) -> str:
-        """Code that repeats the corrections."""
-        if self._file is not None and self._needs_file:
-            call = self._maker.removesuffix(")")
-            separator = "" if call.endswith("(") else ", "
-            return Code(f"editor = {call}{separator}path={str(self._file.path)!r})")
-        return super().code
 
     def _describe_state(self) -> str:
         return f"{self.lines.n_lines} lines. {self._outcome}"

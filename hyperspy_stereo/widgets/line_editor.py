@@ -2,34 +2,45 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as widgets
 import numpy as np
 from numpy.typing import ArrayLike
+from skimage.measure import points_in_poly
 
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.views import parallax_axis
-from hyperspy_stereo.lines.editing import EditedViews, line_at, with_drawn_line, with_joined_lines
+from hyperspy_stereo.lines.editing import (
+    EditedViews,
+    band_corners,
+    line_at,
+    with_drawn_line,
+    with_joined_lines,
+)
 from hyperspy_stereo.lines.line_set import drawn_along
 from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
+from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.cell_output import in_red
-from hyperspy_stereo.widgets.editing.correction_panel import Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
+from hyperspy_stereo.widgets.editing.tools import Tool, make_tool_buttons
 from hyperspy_stereo.widgets.editor import Editor
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.view_stack import ViewStack
 
+BUTTON_PX = 84
+SCENE_SIZE_PX = (340, 400)
 TOOLS = {
     "delete": Tool("Click a false line.", 1),
     "clear": Tool("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
@@ -81,7 +92,7 @@ class LineEditor(Editor):
         self._canvas = EditorCanvas(views.images, lines.pixel_size, lines.units)
         self.figure = self._canvas.figure
         if file is not None:
-            self._take_up(file, saved, lines)
+            self._take_up(file, saved)
         self._refresh()
 
     # Corrections -----------------------------------------------------------------------------
@@ -96,15 +107,10 @@ class LineEditor(Editor):
 
         The band runs from `start` to `end`; `edge` is any position on its edge.
         """
-        origin, along = np.asarray(start, dtype=float), np.subtract(end, start)
-        length = max(float(np.hypot(*along)), 1.0)
-        axes = np.array([along, along[::-1] * (-1, 1)]) / length  # along the band, and across it
-        half_width = abs(axes[1] @ np.subtract(edge, origin))
-        inside = []
-        for line in self.lines.reproject(self._views.incidence[0]):
-            u, v = axes @ (line - origin).T
-            inside.append(((u >= 0) & (u <= length) & (abs(v) <= half_width)).mean() > 0.5)
-        keep = ~np.array(inside, dtype=bool)[self.lines.line_index]
+        corners = band_corners(start, end, edge)
+        lines = self.lines.reproject(self._views.incidence[0])
+        is_inside = [points_in_poly(line, corners).mean() > 0.5 for line in lines]
+        keep = ~np.array(is_inside, bool)[self.lines.line_index]
         return self._changed("clear", self.lines.keep(keep), start, end, edge)
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> LineEditor:
@@ -179,22 +185,16 @@ class LineEditor(Editor):
     # Notebook --------------------------------------------------------------------------------
 
     def _build_widgets(self) -> Any:
-        self._tool = widgets.ToggleButtons(
-            options=[(name.capitalize(), name) for name in TOOLS],
-            tooltips=[text for text, _ in TOOLS.values()],
-            style={"button_width": "84px"},
-        )
+        hints = {name: tool.hint for name, tool in TOOLS.items()}
+        self._tool = make_tool_buttons(hints, self._choose_tool, BUTTON_PX)
         self._status = widgets.HTML(TOOLS["delete"].hint)
-        self._tool.observe(self._chosen, "value")
         other = widgets.ToggleButton(description="Right view", layout={"width": "96px"})
         other.observe(lambda change: self._show_view(int(change["new"])), "value")
-        buttons = [*self._history_buttons(84), other]
-        for name, factor in (("Zoom in", 2.0), ("Zoom out", 0.5)):
-            buttons.append(widgets.Button(description=name, layout={"width": "84px"}))
-            buttons[-1].on_click(lambda _, factor=factor: self._canvas.zoom(factor))
+        buttons = [*self._history_buttons(BUTTON_PX), other, *self._zoom_buttons(BUTTON_PX)]
         self._in_scene = self.lines
-        self._view = self.lines.plot(size=(400, 400), show=False)
-        scene = widgets.Box([self._view.figure], layout={"margin": "0 0 0 8px", "width": "400px"})
+        self._view = self.lines.plot(size=SCENE_SIZE_PX, show=False)
+        key = widgets.Image(value=bar_png(self._view.scene, SCENE_SIZE_PX[1]), format="png")
+        scene = widgets.HBox([self._view.figure, key], layout={"margin": "0 0 0 8px"})
         # On a narrow page the 3D view wraps to the next row.
         wrapping = {"flex_flow": "row wrap"}
         pictures = widgets.HBox([self._canvas.live(self._click_once), scene], layout=wrapping)
@@ -206,36 +206,27 @@ class LineEditor(Editor):
         self._canvas.show_view(view)
         self._refresh()
 
-    def _chosen(self, _: Any) -> None:
-        self._clicks = []
-        self._refresh()
-        self._status.value = TOOLS[self._tool.value].hint
-
-    def _toggle_overlay(self) -> None:
-        self._canvas.toggle_overlay()
-
     def _click(self, position: tuple[float, float]) -> None:
         if self._shown_view:
             self._status.value = in_red("Corrections are made in the left view: switch back to it.")
             return
-        self._clicks.append((round(position[0]), round(position[1])))
-        tool = self._tool.value
-        if len(self._clicks) < TOOLS[tool].n_positions:
-            self._refresh()
-            return
-        positions, self._clicks = self._clicks, []
-        self._try(getattr(self, tool), *positions)
+        self._add_click(self._tool.value, np.round(position))
 
     def _refresh(self) -> None:
         """Redraw the lines and the pending clicks; in 3D too, if the lines have changed."""
         incidence = self._views.incidence[self._shown_view]
         size, geometry = self.lines.pixel_size, self.lines.view_geometry
         boundaries = [geometry.project(line / size, incidence) for line in self.boundaries]
+        if self._edits and self._edits[-1].tool == "clear" and not self._shown_view:
+            boundaries.append(band_corners(*self._edits[-1].positions))
         self._canvas.show(self.lines.reproject(incidence), boundaries, self._clicks)
+        if len(self._clicks) == 2:  # only a band takes a third
+            self._canvas.outline_at = partial(band_corners, *self._clicks)
         if self._widget is None or self._in_scene is self.lines:
             return
         self._in_scene, shown = self.lines, self._view.scene
-        scene = upright(network_scene(self.lines, radius=shown.lines.radius), geometry)
+        same_style = {"radius": shown.lines.radius, "depth_limits": shown.scalar.limits}
+        scene = upright(network_scene(self.lines, **same_style), geometry)
         assert scene.lines is not None  # the scene of a network has them
         self._view._show_lines(scene.lines)
         self._update_copies_later()

@@ -51,7 +51,7 @@ def test_a_mark_and_a_polygon_give_a_density_that_outlives_the_kernel(lab, brows
         click(page, corner)
         wait_for_text(page, f"Point {number}")
     click(page, (130, 5))
-    wait_for_text(page, "Exclude: +0%")
+    wait_for_text(page, "% in area")
     result = printed(page, 1)
     assert (result[0], result[2]) == (3, 2)
     page.ask("book.sessionContext.shutdown().then(() => 0)")

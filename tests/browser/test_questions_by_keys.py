@@ -18,7 +18,7 @@ editor
 """
 # Positions of the points, and of the middle of the first line, as fractions of their canvas.
 POINTS = """
-figure = editor._panel.question_pane._marker._figure
+figure = editor._marker._figure
 targets = [ax.transData.transform(xy) / figure.bbox.size for ax, xy in zip(figure.axes, {points})]
 print(json.dumps([(each * (1, -1) + (0, 1)).tolist() for each in targets]))
 """

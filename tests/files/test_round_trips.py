@@ -119,10 +119,10 @@ def test_a_damaged_time_stamp_changes_no_frame(folder):
 def test_a_table_that_ends_with_a_row_warns_and_one_that_ends_within_is_refused(tmp_path):
     path = NETWORK.save(tmp_path / "a.csv")
     lines = path.read_text().splitlines(keepends=True)
-    path.write_text("".join(lines[:-11]))
+    path.write_text("".join(lines[:-10]))
     with pytest.warns(UserWarning, match=r"a\.csv may have lost its end, after 30 rows"):
         assert load(path).n_lines == 3
-    path.write_text("".join(lines[:-1])[:-2])
+    path.write_text("".join(lines)[:-9])
     with pytest.raises(ValueError, match=r"a\.csv .* ends within a line"):
         load(path)
 

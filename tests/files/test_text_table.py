@@ -60,7 +60,7 @@ def assert_same(found, saved):
 )  # fmt: skip
 def test_what_a_spreadsheet_saved_is_read(tmp_path, saved, separator, decimal, encoding):
     path = saved.save(tmp_path / "table.csv")
-    text = spreadsheet(path.read_text("utf-8"), separator, decimal)
+    text = spreadsheet(path.read_text("utf-8-sig"), separator, decimal)
     path.write_bytes(text.encode(encoding))
     assert_same(type(saved).load(path), saved)
 
@@ -68,31 +68,37 @@ def test_what_a_spreadsheet_saved_is_read(tmp_path, saved, separator, decimal, e
 @pytest.mark.parametrize("saved", [NETWORK, CLOUD], ids=["network", "cloud"])
 def test_columns_go_by_their_names(tmp_path, saved):
     path = saved.save(tmp_path / "table.csv")
-    lines = path.read_text("utf-8").splitlines(keepends=True)
-    table = pd.read_csv(path, comment="#")
+    table = pd.read_csv(path)
     table = table[table.columns[::-1]].rename(columns={"x": " X"})
     table.insert(2, "größe", "a, b\nc")
-    described = "".join(line for line in lines if line.startswith("#"))
-    path.write_text("Exported by hand\n\n" + described + table.to_csv(), "utf-8")
+    path.write_text("Exported by hand\n\n" + table.to_csv(), "utf-8")
     assert_same(type(saved).load(path), saved)
 
 
 @pytest.mark.parametrize(
     ("change", "says"),
     [
-        (lambda text: re.sub(r"(?m)^#.*\n", "", text), "lacks the lines '# units: ...'"),
-        (lambda text: re.sub("(?m)^# units.*\n", "", text), "'# units: ...' is missing"),
+        (lambda text: text.replace(",record", ",notes"), "lacks its description"),
+        (lambda text: text.replace('""units""', '""unit""'), "lacks 'units'"),
         (lambda text: text.replace("x,y,z", "x,y,depth"), "no column 'z'"),
         (lambda text: text.replace("x,y,z", "x,y,x"), "two columns 'x'|no column 'z'"),
-        (lambda text: re.sub(r"\n0,[^,]+", "\n0,#N/A", text, count=1), "line 16 .*'#N/A'"),
+        (lambda text: re.sub(r"\n0,[^,]+", "\n0,#N/A", text, count=1), "line 2 .*'#N/A'"),
         (lambda text: re.sub(r"\n0,[^,]+", '\n0,"1,234.5"', text, count=1), "1,234.5"),
-        (lambda text: spreadsheet(text, "\t").replace("\t0.", "\t1,234\t0."), "thousands"),
+        (lambda text: re.sub(r"\t0\.\d+", "\t1,234", spreadsheet(text, "\t")), "thousands"),
         # decimal points taken for separators of thousands
-        (lambda text: re.sub(r"(?m)(?<=\d)\.(?=\d{6})", "", text).replace(",", ";"), "far beyond"),
+        (lambda text: re.sub(r"(?<=\d)\.(?=\d{6})", "", spreadsheet(text, ";")), "far beyond"),
     ],
 )
 def test_what_cannot_be_read_is_named(tmp_path, change, says):
     path = NETWORK.save(tmp_path / "table.csv")
-    path.write_text(change(path.read_text("utf-8")), "utf-8")
+    path.write_text(change(path.read_text("utf-8-sig")), "utf-8")
     with pytest.raises(ValueError, match=says):
         DislocationNetwork.load(path)
+
+
+def test_a_long_record_fits_the_cells_of_a_spreadsheet(tmp_path):
+    cloud = ParticleCloud([[1, 2, 3]], units="µm", info={"remark": "=1+1" * 20_000})
+    table = pd.read_csv(cloud.save(tmp_path / "cloud.csv"))
+    records = table.filter(like="record").iloc[0]
+    assert records.str.len().max() < 2**15 and not records.str.match("[-+=@]").any()
+    assert ParticleCloud.load(tmp_path / "cloud.csv").info == cloud.info

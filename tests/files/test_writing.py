@@ -45,7 +45,10 @@ def test_every_module_that_writes_does_so_through_one_function():
             is_safe = re.search(r"replacing\(|buffer|>>>", "".join(lines[number - 2 : number + 1]))
             if WRITES.search(line) and not is_safe:
                 others.append(path.relative_to(package).as_posix())
-    assert set(others) == {"simulation/files.py"}  # whose caller hands it a temporary path
+    assert set(others) == {
+        "simulation/files.py",  # whose caller hands it a temporary path
+        "plotting/style.py",  # the savefig() of matplotlib, which a user calls
+    }
 
 
 def test_refused_frames_leave_an_acquisition_whole(tmp_path):

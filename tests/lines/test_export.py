@@ -15,7 +15,7 @@ from hyperspy_stereo.lines import DislocationNetwork, ViewPoints
 from hyperspy_stereo.lines.network_files import network_state
 from hyperspy_stereo.runtime.units import METRES
 
-SUFFIXES = (".vtp", ".csv", ".npz")  # the formats that keep everything
+SUFFIXES = (".vtp", ".npz")  # the formats that keep everything
 FINITE = st.floats(allow_nan=False, allow_infinity=False, width=64)
 
 
@@ -136,10 +136,13 @@ def test_a_loaded_network_still_maps_and_reprojects(network, tmp_path, suffix):
 
 
 def test_csv_is_a_plain_table_for_others(network, tmp_path):
-    table = pd.read_csv(network.save(tmp_path / "a.csv"), comment="#")
-    assert list(table) == ["line", "x", "y", "z", "sigma", "confidence"]
+    table = pd.read_csv(network.save(tmp_path / "a.csv"))
+    assert list(table) == ["line", "x", "y", "z", "sigma", "confidence", "units", "record"]
     np.testing.assert_array_equal(table[["x", "y", "z"]], network.points)
-    assert '# units: "nm"' in (tmp_path / "a.csv").read_text()
+    assert set(table.units) == {"nm"}
+    back = DislocationNetwork.load(tmp_path / "a.csv")
+    pd.testing.assert_frame_equal(back.line_table(), network.line_table())
+    assert repr(back) == repr(network)
 
 
 def test_vtp_is_polydata_with_one_polyline_per_line(network, tmp_path):

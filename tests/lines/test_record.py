@@ -1,6 +1,5 @@
 """A network with every part keeps them all, through any steps in any order."""
 
-import io
 from copy import copy
 from dataclasses import is_dataclass, replace
 from functools import cache, partial
@@ -115,16 +114,14 @@ def test_the_table_lists_every_attribute():
     assert {*vars(network), "provenance"} - of_points - frame == {part.name for part in PARTS}
     for part in PARTS:
         assert (part.take is not None) == (part.basis is Basis.POINTS)
-        assert part.basis is Basis.LINES or getattr(whole_network(), part.name) is not None
+        is_rare = part.basis is Basis.LINES or part.name == "_open_vectors"
+        assert is_rare or getattr(whole_network(), part.name) is not None
 
 
 def edit_table(network, folder, change):
     """Return the network of a .csv after a `change` of its table."""
     path = network.save(folder / "edited.csv")
-    text = path.read_text("utf-8")
-    table = pd.read_csv(io.StringIO(text), comment="#", float_precision="round_trip")
-    comments = "".join(row for row in text.splitlines(True) if row.startswith("#"))
-    path.write_text(change(table).to_csv(index=False) + comments, "utf-8")
+    change(pd.read_csv(path, float_precision="round_trip")).to_csv(path, index=False)
     return DislocationNetwork.load(path)
 
 
@@ -138,10 +135,6 @@ def keep(network, rng, folder):
 
 def delete_by_hand(network, rng, folder):
     return changed_network(network, Change({int(rng.integers(network.n_lines)): None}))
-
-
-def delete_in_table(network, rng, folder):
-    return edit_table(network, folder, lambda rows: rows[rows.line != rng.integers(len(network))])
 
 
 def convert_units(network, rng, folder):
@@ -165,7 +158,7 @@ def reopen_corrections(network, rng, folder):
     return EditFile(file.path, "scan").corrections_for(corrected, second_image).corrected
 
 
-WITHOUT_IMAGES = (partial(save_and_load, ".vtp"), partial(save_and_load, ".csv"), delete_in_table)
+WITHOUT_IMAGES = (partial(save_and_load, ".vtp"),)
 WITH_IMAGES = (
     *(partial(save_and_load, ".npz"), reopen_corrections, keep, delete_by_hand),
     *(convert_units, correct_step, correct_angle),
@@ -250,8 +243,15 @@ def test_a_drawn_line_is_placed_in_all_scans(angle, n_lines):
     ],
     ids=["deleted", "renumbered", "reordered", "trimmed and rounded", "split"],
 )
-def test_lines_of_an_edited_table_keep_their_values(change, tmp_path):
-    assert_whole(edit_table(whole_network(), tmp_path, change), has_images=False)
+@pytest.mark.filterwarnings("ignore:edited.csv may have lost its end")
+def test_lines_of_an_edited_table_keep_their_vectors(change, tmp_path):
+    first = whole_network()
+    edited = edit_table(first, tmp_path, change)
+    sources = np.rint(edited.confidence * len(first.points)).astype(int)
+    np.testing.assert_array_equal(edited.burgers, first.burgers[sources])
+    assert edited.crystal_frame.name == first.crystal_frame.name
+    assert np.isfinite(first.density) and np.isnan(edited.density)
+    assert "load the .npz" in repr(edited)
 
 
 def test_lines_of_an_edited_table_keep_their_labels_at_other_depths(tmp_path):

@@ -94,7 +94,7 @@ def test_the_density_is_that_under_the_region():
     assert network.density == pytest.approx(1e18 * network.total_length / (150 * 180 * thickness))
 
 
-@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 def test_every_format_keeps_the_result(drawn, tmp_path, suffix):
     loaded = DislocationNetwork.load(drawn.network.save(tmp_path / f"lines{suffix}"))
     assert repr(loaded) == repr(drawn.network)
@@ -154,7 +154,7 @@ def test_the_first_image_may_lack_its_g():
 def test_all_images_may_lack_their_g(tmp_path):
     network, signals, _ = drawn_result((None,) * 2)
     assert "No Burgers vectors were assigned" in report_text(network, tmp_path)
-    for suffix in (".npz", ".csv", ".vtp"):
+    for suffix in (".npz", ".vtp"):
         loaded = DislocationNetwork.load(network.save(tmp_path / f"lines{suffix}"))
         assert loaded.with_min_probability(0).graph().number_of_edges() == 4
     editor = network.inspect(signals)

@@ -8,6 +8,7 @@ from hyperspy_stereo.particles import ParticleCloud
 from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect, stretched
 from hyperspy_stereo.particles.statistics import fractal_dimension, slab_thickness
 from hyperspy_stereo.plotting import plot_angle_effect
+from tests.particles.earlier_table import as_version_6
 
 INCIDENCE = np.array([[20.0, 0.0], [0.0, 20.0], [-20.0, 0.0], [0.0, -20.0]])
 
@@ -133,7 +134,7 @@ def test_a_newer_file_asks_for_an_update(tmp_path, suffix, monkeypatch):
 def test_files_of_earlier_versions_are_read(tmp_path):
     cloud = cloud_of(5, sigma_radius=np.ones(5))
     path = cloud.save(tmp_path / "old.csv")
-    lines = path.read_text().splitlines()
+    lines = as_version_6(path).splitlines()
     for version, columns in ((1, 11), (2, 12)):
         old = [
             line.replace("# version: 6", f"# version: {version}")

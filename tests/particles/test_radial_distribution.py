@@ -4,6 +4,7 @@ import warnings
 from dataclasses import replace
 
 import numpy as np
+import pandas as pd
 import pytest
 from scipy.spatial.transform import Rotation
 
@@ -221,8 +222,8 @@ def test_no_peak_no_number(tmp_path):
     g = radial_distribution(uniform(60, box, 3), box, 5.0, 40.0)
     assert np.isnan(g.first_peak().position)
     assert "no peak" in repr(g)
-    text = g.save(tmp_path / "g.csv").read_text()
-    assert text.startswith("# r in px") and len(text.splitlines()) == 2 + len(g.r)
+    table = pd.read_csv(g.save(tmp_path / "g.csv"))
+    assert table.units.tolist() == ["px"] * len(g.r)
 
 
 @pytest.mark.parametrize(

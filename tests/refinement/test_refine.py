@@ -181,14 +181,14 @@ def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkey
     messages = " ".join(str(each.message) for each in caught)
     assert "too little contrast" in messages and "which the fit uses" in messages
     assert result.foil_thickness == 1500
-    for suffix in ("npz", "csv", "vtp"):
+    for suffix in ("npz", "vtp"):
         again = DislocationNetwork.load(result.save(tmp_path / f"lines.{suffix}"))
         assert np.isnan(again.match.explained) and "too little" in repr(again.match)
 
 
 @pytest.mark.slow
 def test_the_table_shows_the_probability_from_which_g_dot_b_is_given(refined, tmp_path):
-    table = DislocationNetwork.load(refined.save(tmp_path / "lines.csv")).line_table()
+    table = DislocationNetwork.load(refined.save(tmp_path / "lines.vtp")).line_table()
     assert table.g_dot_b.notna().any()
     assert (table.g_dot_b.notna() == (table.g_dot_b_probability >= MIN_PROBABILITY)).all()
 
@@ -222,7 +222,7 @@ def test_signed_vectors_are_those_of_the_truth(part, refined):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 def test_the_match_survives_saving(refined, tmp_path, suffix):
     again = DislocationNetwork.load(refined.save(tmp_path / f"lines{suffix}"))
     assert again.match.explained == refined.match.explained
@@ -327,7 +327,7 @@ def test_a_refuted_line_is_named_and_saved_and_gets_no_value(part, tmp_path, mon
     )
     with pytest.warns(ImageQualityWarning, match="refutes line 0"):
         refuted = scan.refine(lines.keep(lines.line_index < 2), ORIENTATION)
-    table = DislocationNetwork.load(refuted.save(tmp_path / "lines.csv")).line_table()
+    table = DislocationNetwork.load(refuted.save(tmp_path / "lines.vtp")).line_table()
     assert table.refuted.equals(table.support > 0.5)
     assert table.g_dot_b[table.refuted].isna().all() and (table.burgers[table.refuted] == "").all()
     refuted.match = replace(refuted.match, refuted=None)  # as in files of format 9

@@ -101,7 +101,7 @@ def test_what_is_no_vector_of_the_crystal_is_refused_with_those_that_are(uvw):
         find_candidate(fitted(), uvw)
 
 
-@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 def test_files_of_format_13_keep_the_choices(suffix, tmp_path):
     network = set_vector(fitted(), 1, true_vector(1))
     again = load(network.save(tmp_path / f"network{suffix}"))

@@ -72,7 +72,7 @@ def test_too_few_images_or_points_give_no_verdict(n_images, n_points):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 @pytest.mark.parametrize("n_points", [10, 0])
 def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
     network = network_of_images()
@@ -80,15 +80,6 @@ def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
     loaded = DislocationNetwork.load(network.save(tmp_path / f"network{suffix}"))
     assert_same(network.series.prediction, loaded.series.prediction)
     assert recording_noun(loaded) == "image" and recording_noun(network_of(junction())) == "scan"
-
-
-@pytest.mark.parametrize("version", [13, 18])
-def test_networks_have_format_19_and_earlier_formats_still_open(tmp_path, version):
-    path = network_of(junction()).save(tmp_path / "network.csv")
-    text = path.read_text(encoding="utf-8")
-    assert "version: 19" in text
-    path.write_text(text.replace("version: 19", f"version: {version}"), encoding="utf-8")
-    assert DislocationNetwork.load(path).series.prediction is None
 
 
 @pytest.mark.parametrize("version", [5, 6])

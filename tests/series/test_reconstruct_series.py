@@ -191,7 +191,7 @@ def test_junctions_are_those_of_the_graph_and_balanced_where_known():
     assert "junction" not in dict(network.graph(min_probability=1).nodes(data="kind")).values()
 
 
-@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 def test_files_of_format_13_keep_what_the_scans_show(suffix, tmp_path):
     network = reconstructed()[0]
     again = load(network.save(tmp_path / f"network{suffix}"))

@@ -65,7 +65,7 @@ def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
     assert Kind.FAULT_FRINGE in {each.kind for each in list_set_aside(network)}
 
 
-@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 @pytest.mark.parametrize("specimen", ["irradiated", "faulted"])
 def test_loops_and_faults_are_saved(specimen, suffix, request, tmp_path):
     network, _, _ = request.getfixturevalue(specimen)

@@ -105,9 +105,12 @@ def test_nothing_that_needs_depths_is_made_up(network, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("suffix", [".npz", ".csv"])
-def test_files_keep_lines_without_depths(network, tmp_path, suffix):
-    loaded = load(network.save(tmp_path / f"lines{suffix}"))
+def test_files_keep_lines_without_depths(network, tmp_path):
+    of_table = load(network.save(tmp_path / "lines.csv"))
+    assert of_table.to_dataframe().z.isna().all() and "no tilts" in repr(of_table)
+    assert of_table.line_table().burgers.equals(network.line_table().burgers)
+    assert "in 3D" not in of_table.report(tmp_path / "table.html").read_text(encoding="utf-8")
+    loaded = load(network.save(tmp_path / "lines.npz"))
     assert repr(loaded) == repr(network)
     assert loaded.evidence_table().equals(network.evidence_table())
     report = loaded.report(tmp_path / "report.html").read_text(encoding="utf-8")
@@ -118,6 +121,7 @@ def test_files_keep_lines_without_depths(network, tmp_path, suffix):
 def test_chosen_lines_keep_their_numbers_in_tables_and_figures(network, tmp_path):
     chosen = network.keep(lines=[5, 2])
     assert chosen.evidence_table(path=tmp_path / "table.tex").line.tolist() == [2, 5]
+    assert np.isnan(chosen.set_foil_thickness(100).density)
     assert chosen.keep(lines=5).total_length == pytest.approx(network.line_lengths[5])
     assert len(chosen.plot_evidence([5]).axes) == 4
     legend = network.plot_overlay(colour="class").get_legend()

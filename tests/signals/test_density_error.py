@@ -2,6 +2,7 @@
 
 import hyperspy.api as hs
 import numpy as np
+import pandas as pd
 import pytest
 
 from hyperspy_stereo import DislocationMap, Micrograph, load
@@ -72,7 +73,7 @@ def test_positions_follow_the_axes_and_are_saved(crossing, tmp_path):
     for loaded in load(paths):
         assert loaded.density_error == result.density_error
         assert loaded.picture.origin == (200, 100)
-    assert f"# density: {result.density!r}\n" in result.save(tmp_path / "a.csv").read_text()
+    assert pd.read_csv(result.save(tmp_path / "a.csv")).density[0] == pytest.approx(result.density)
 
 
 def test_pooling_includes_its_own_result_and_no_area_twice(crossing):

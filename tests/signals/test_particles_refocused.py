@@ -11,6 +11,7 @@ from hyperspy_stereo import ParticleCloud, StereoPair
 from hyperspy_stereo.particles.detection import focal_stack
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+from tests.particles.earlier_table import as_version_6
 
 KNOWN = {"diameter": 3 * STEP_NM, "polarity": "dark"}
 
@@ -126,7 +127,7 @@ def test_points_in_scan_survive_a_file(maps, tmp_path, suffix):
 def test_a_file_of_version_5_takes_the_frame_from_its_record(maps, tmp_path):
     cloud = maps.reconstruct()
     path = cloud.save(tmp_path / "cloud.csv")
-    lines = path.read_text("utf-8").replace("# version: 6", "# version: 5").splitlines(True)
+    lines = as_version_6(path).replace("# version: 6", "# version: 5").splitlines(True)
     older = [line for line in lines if not line.startswith(("# to_scan", "# scan_shape"))]
     assert len(older) == len(lines) - 2
     path.write_text("".join(older), "utf-8")

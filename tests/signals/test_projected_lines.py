@@ -10,6 +10,7 @@ from scipy import ndimage
 
 import hyperspy_stereo
 from hyperspy_stereo import CalibrationWarning, DislocationMap, Micrograph, StereoPair
+from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.signals.results.projected import ProjectedLines
 from tests.widgets.marked_image import ON_FALSE, PIXEL_NM, distances, draw_image, draw_map
 
@@ -45,6 +46,15 @@ def test_a_pdf_has_all_pixels_and_truetype_fonts(corrected, tmp_path):
     content = (tmp_path / "lines.pdf").read_bytes()
     assert b"/Type3" not in content and b"/FontFile2" in content
     assert f"/Width {draw_image().data.shape[1]}".encode() in content
+
+
+def test_the_pdf_of_a_large_frame_has_all_its_pixels(tmp_path):
+    image = np.random.default_rng(0).normal(100, 3, (64, 3000))
+    picture = Picture.of_image(image, np.ones(image.shape, bool), 1.0)
+    saved = ProjectedLines([], image.size, np.nan, np.nan, "nm", picture=picture)
+    loaded = hyperspy_stereo.load(saved.save(tmp_path / "lines.npz"))
+    loaded.plot().figure.savefig(tmp_path / "lines.pdf")
+    assert picture.binning == 3 and b"/Width 3000" in (tmp_path / "lines.pdf").read_bytes()
 
 
 def test_editors_are_pooled_with_their_corrections():

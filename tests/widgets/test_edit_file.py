@@ -76,7 +76,7 @@ def test_other_lines_give_way_to_those_of_the_file(detected, tmp_path):
     np.testing.assert_array_equal(second.boundaries, first.boundaries)
     assert second.lines.foil_thickness == 900
     assert second.lines.source_images is lines.source_images
-    assert second.code.endswith(f", path={str(path)!r})")
+    assert second.code.splitlines()[0].endswith(f", path={str(path)!r})")
     np.testing.assert_array_equal(second.undo().undo().lines.points, lines.points)
 
 

@@ -147,8 +147,8 @@ def test_numbers_stay_when_another_line_is_deleted(editor, lines):
     last = lines.n_lines - 1
     after = editor.delete(points_of(editor, 1)[3]).lines
     table = after.line_table()
-    assert table.line.tolist() == [*range(last)]
-    np.testing.assert_allclose(table.length, lines.line_lengths[table.label])
+    assert table.line.tolist() == [0, last, *range(2, last)]
+    np.testing.assert_allclose(table.length, lines.line_lengths[table.line])
     shown = {str(number) for number in range(last + 1) if number != 1}
     assert {text.get_text() for text in after.plot_overlay().texts} == shown
     assert editor.widget is not None
@@ -157,7 +157,7 @@ def test_numbers_stay_when_another_line_is_deleted(editor, lines):
     assert labels_of(after)[editor.selected] == last
     drawn = editor.draw(*traces_of(lines)[1].points[[0, -1], :2]).lines
     assert labels_of(drawn)[-1] == last + 1
-    assert "label" not in drawn.keep(drawn.line_index != 0).line_table()
+    assert drawn.keep(drawn.line_index != 0).line_table().line.tolist() == [*range(last)]
 
 
 @pytest.mark.slow
@@ -282,7 +282,7 @@ def test_a_refinement_shows_progress_and_keeps_junction_and_labels(refined, line
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp"])
 def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path):
     editor, columns = refined.editor, ["burgers", "g_dot_b", "support", "candidates"]
     before = editor.lines.line_table()
@@ -295,7 +295,7 @@ def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path
         others = before.index.drop(touched)
         assert before.g_dot_b[others].notna().any()
         assert after.loc[others, columns].equals(before.loc[others, columns])
-        assert after.label[others].equals(before.label[others])
+        assert after.line[others].equals(before.line[others])
         changed = after.drop(others)
         assert (changed.burgers == "").all() and changed[["g_dot_b", "support"]].isna().all(
             axis=None

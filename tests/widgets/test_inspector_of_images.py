@@ -218,7 +218,7 @@ def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
     panel.tool.value = "delete"
     panel._clicked_image(tuple(middle_of(editor, 1)[:2] / STEP))
     assert panel.status.value == "2 lines. Deleted line 1."
-    assert "<th>line</th>" not in editor.lines.contrast_table()._repr_html_()
+    assert editor.lines.contrast_table().line.tolist() == [0, 2]
     panel.controls.has_lines.value = False
     panel.image.zoom(1.4)
     panel.series_bar.scans.value = 5

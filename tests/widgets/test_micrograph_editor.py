@@ -3,11 +3,13 @@
 import json
 from contextlib import suppress
 
+import hyperspy.api as hs
 import numpy as np
 import pytest
 from pandas.testing import assert_frame_equal
 
 from hyperspy_stereo import AlignmentWarning, DislocationMap, Micrograph
+from hyperspy_stereo.datasets import write_example
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.finding import Decisions, ImageLines
@@ -291,3 +293,13 @@ def test_one_mark_removes_the_boundary_of_the_example_and_a_polygon_only_its_are
     cut = editor.exclude((400, -1), (400, 512), (512, 512), (512, -1)).lines
     assert cut.total_length == marked.total_length
     assert marked.area - cut.area == pytest.approx(112 * 512, rel=0.02)
+
+
+@pytest.mark.slow
+def test_the_report_of_a_checked_image_names_its_file_and_asks_for_no_check(tmp_path):
+    (path,) = write_example("boundary", tmp_path)
+    with pytest.warns(UserWarning, match="accept one of them"):
+        editor = hs.load(path, signal_type="Micrograph").detect_dislocations().edit()
+    assert "accept one of them" in editor.lines.report(tmp_path / "a.html").read_text("utf-8")
+    checked = editor.confirm().lines.report(tmp_path / "a.html").read_text("utf-8")
+    assert "From boundary.hspy" in checked and "accept one of them" not in checked

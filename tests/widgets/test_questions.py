@@ -82,7 +82,7 @@ def test_named_lines_are_asked_first_and_keep_their_names(editor, tmp_path):
         editor.set_name(middle_of(editor, 3), "A")
     editor.keep_only(last.at, middle_of(editor, 0))
     loaded = load(editor.lines.save(tmp_path / "named.npz"))
-    assert loaded.evidence_table()[["line", "name"]].values.tolist() == [
+    assert loaded.evidence_table("all")[["line", "name"]].values.tolist() == [
         [last.line, "A"],
         [0, "L1"],
     ]
@@ -176,12 +176,35 @@ def test_points_register_an_image_also_after_reopening(tmp_path):
     assert all(editor.lines.metadata.Stereo.Series.is_placed)
     assert all(each.line is not None for each in editor.questions)
 
-    editor.set_name(middle_of(editor, 0))
+    editor.delete(middle_of(editor, 0))
     with pytest.raises(ValueError, match="would be lost"):
-        editor.register({question.index: points})
+        editor.register({question.index: np.add(points, 1)})
+    exec(editor.code, names := {"network": network})
+    assert names["editor"].history == editor.history
     reopened = network.inspect(tmp_path / "figure", tmp_path / "edits.json")
     np.testing.assert_allclose(reopened.lines.points, editor.lines.points)
     assert "editor.register({1:" in reopened.code
+
+    assert reopened.undo().undo().lines is network and reopened.questions[0] == question
+    assert network.inspect(tmp_path / "figure", tmp_path / "edits.json").lines is network
+    np.testing.assert_allclose(reopened.redo().redo().lines.points, editor.lines.points)
+    reopened.undo().undo().set_name(middle_of(reopened, 0))
+    assert reopened.questions[0] == question
+    assert "A" in reopened.register({question.index: points}).lines.line_table().name.tolist()
+
+
+def test_the_table_has_the_named_lines_and_all_on_request(editor):
+    assert len(editor.lines.evidence_table()) == editor.lines.n_lines
+    lines = editor.set_name(middle_of(editor, 2)).lines
+    assert lines.evidence_table().name.tolist() == ["A"]
+    assert lines.evidence_table("all").line.tolist() == [2, 0, 1, 3]
+    assert [label.text for label in lines.plot(show=False).scene.numbers] == ["0", "1", "A", "3"]
+
+
+def test_undo_keeps_a_thickness_that_was_set(editor, drawn):
+    editor.delete(middle_of(editor, 0)).lines.set_foil_thickness("333 nm")
+    assert editor.undo().lines.foil_thickness == 333
+    assert drawn.network.foil_thickness != 333
 
 
 @pytest.mark.slow

@@ -8,19 +8,22 @@ from typing import TYPE_CHECKING
 
 import pandas as pd
 
-from hyperspy_stereo.crystallography.evidence_table.choosing import group_columns
+from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.latex import format_latex
 from hyperspy_stereo.crystallography.evidence_table.rows import Entry, collect_rows
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
+from hyperspy_stereo.files.tables import write_csv
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.record.labels import find_numbered_lines
+from hyperspy_stereo.lines.record.labels import find_numbered_lines, labels_of, list_named_lines
 from hyperspy_stereo.lines.series.depthless import lacks_depth
 from hyperspy_stereo.lines.series.record import UNKNOWN_G, reflection_labels, scan_names, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
+
+MAX_DEFAULT_ROWS = 12
 
 
 def tabulate_evidence(
@@ -32,10 +35,7 @@ def tabulate_evidence(
 ) -> pd.DataFrame:
     """See `DislocationNetwork.evidence_table`."""
     columns = group_columns(series_of(network, "evidence_table"), indices)
-    chosen = range(network.n_lines) if lines is None else find_numbered_lines(network, lines)
-    rows = collect_rows(network, chosen, columns)
-    if lines is None:
-        rows.sort(key=lambda row: (not row.name, row.name, row.number))
+    rows = collect_rows(network, _choose_lines(network, lines), columns)
     heads = _name_columns(network, columns)
     cells = [
         [row.number, row.burgers + row.marks, row.probability, *map(_format_entry, row.entries)]
@@ -56,9 +56,22 @@ def tabulate_evidence(
         kinds.EVIDENCE_TABLE.check_target(path)
         if suffix == ".tex":
             write_file(path, format_latex(rows, heads))
-        else:  # with the byte order mark, a spreadsheet reads ±
-            write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
+        else:
+            write_csv(path, table)
     return as_table(table, network.units)
+
+
+def _choose_lines(network: LineSet, lines: int | str | Sequence[int | str] | None) -> list[int]:
+    """Return the indices of the rows; unless a user gives their order, names come first."""
+    is_all = isinstance(lines, str) and lines == "all"
+    if lines is not None and not is_all:
+        return find_numbered_lines(network, lines)
+    named = list_named_lines(network)
+    if named and not is_all:
+        return named
+    is_short = is_all or network.n_lines <= MAX_DEFAULT_ROWS
+    others = range(network.n_lines) if is_short else choose_examples(network, MAX_DEFAULT_ROWS)
+    return [*named, *sorted(set(others) - set(named), key=labels_of(network).__getitem__)]
 
 
 def _name_columns(network: LineSet, columns: list[list[int]]) -> list[str]:

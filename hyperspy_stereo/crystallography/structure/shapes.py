@@ -16,7 +16,7 @@ from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import measure_diameters
-from hyperspy_stereo.lines.record.labels import add_label_column
+from hyperspy_stereo.lines.record.labels import number_rows
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths
 from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
@@ -110,7 +110,7 @@ def path_vector(network: LineSet, path: np.ndarray) -> np.ndarray:
 def path_vector_up_to_sign(network: LineSet, path: np.ndarray) -> np.ndarray:
     """Return the `path_vector`, or else one that is given as ±b."""
     uvw = path_vector(network, path)
-    if network.series is None or np.isfinite(uvw).all():
+    if network.burgers is None or np.isfinite(uvw).all():
         return uvw
     return _commonest_vector(vectors_up_to_sign(network, path), path)
 
@@ -194,7 +194,7 @@ def line_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
         for name in table.columns.intersection(SPATIAL_COLUMNS):
             table.loc[is_depthless, name] = "" if name in ("direction", "plane") else np.nan
         table["has_depth"] = ~is_depthless
-    add_label_column(table, network)
+    number_rows(table, network)
     table.attrs["units"] = network.units
     return table
 

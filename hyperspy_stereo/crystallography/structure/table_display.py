@@ -8,7 +8,7 @@ import pandas as pd
 
 LEADING = (
     "line",
-    "label",
+    "name",
     "length",
     "diameter",
     "diameter_error",
@@ -67,10 +67,8 @@ def as_table(table: pd.DataFrame, units: str) -> pd.DataFrame:
 
 
 def _as_html(table: pd.DataFrame, has_index: bool) -> str:
-    if {"line", "label"} <= set(table.columns):
-        # After a deletion, only the label is the number that figures and the inspector print.
-        table = table.drop(columns="line")
-        has_index = False
+    if "line" in table and not table.line.equals(table.index.to_series()):
+        has_index = False  # after a deletion, the index is not the number that figures print
     html = table.to_html(
         index=has_index,
         na_rep="",

@@ -16,7 +16,7 @@ from hyperspy_stereo.crystallography.structure.shapes import (
     path_vector_up_to_sign,
 )
 from hyperspy_stereo.crystallography.structure.table_display import as_table
-from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
+from hyperspy_stereo.lines.record.labels import labels_of, number_rows
 from hyperspy_stereo.lines.series.answers import label_vectors, line_probabilities, list_answers
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import Role, line_roles
@@ -80,9 +80,9 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     if by_hand.any():
         columns.append("overruled")
     table = pd.DataFrame(rows, columns=columns)
-    add_label_column(table, network)
+    number_rows(table, network)
     doubts = find_doubtful_lines(network)
-    table["doubt"] = [doubts.get(line, "") for line in table.line]
+    table["doubt"] = [doubts.get(line, "") for line in table.index]
     table["vectors"] = [", ".join(label_vectors(answer, frame)) for answer in answers]
     table["vectors_probability"] = [answer.probability for answer in answers]
     table["class"] = [answer.vector_class for answer in answers]

@@ -66,6 +66,13 @@ class RecordedImage:
         unfilled = None if self.unfilled is None else total - self.unfilled
         return replace(self, intensity=total - self.intensity, unfilled=unfilled)
 
+    def cropped(self, box: tuple[slice, slice]) -> RecordedImage:
+        """Return the pixels in some rows and columns."""
+        unfilled = None if self.unfilled is None else self.unfilled[box]
+        return replace(
+            self, intensity=self.intensity[box], is_valid=self.is_valid[box], unfilled=unfilled
+        )
+
     def binned(self, factor: int | None = None) -> RecordedImage:
         """Return the image binned further, by default to the pixels of the contrast fit."""
         if factor is None:

@@ -34,6 +34,7 @@ LIMITS = TrustLimits()
 ARRAY_SIGMA_PX = 8.0
 DENSITY_CELL_PX = 3
 MIN_ARRAY_DENSITY = 0.09  # 1/px: parallel lines closer than 11 px
+UNCERTAIN = "the detection is uncertain"  # begins the doubts that a check by eye settles
 MAX_DOUBTFUL_FRACTION = 0.3  # of the length of lines
 # Lower than `least_certainty`, which the mottle of most real foils fails on its own.
 MIN_MICROGRAPH_CERTAINTY = 0.4
@@ -222,7 +223,7 @@ def warnings_for(
         messages += _doubtful_parts(*maps, threshold, binning)
     if found.certainty < min_certainty:
         messages.append(
-            f"the detection is uncertain (expected F1 of pixels {found.certainty:.2f}, "
+            f"{UNCERTAIN} (expected F1 of pixels {found.certainty:.2f}, "
             f"{min_certainty:g} are needed): check the map with plot_overlay() before it "
             "is used."
         )
@@ -247,9 +248,9 @@ def _doubtful_parts(
     )
     facts = [f"{100 * part:.0f} % of the length {cause}" for part, cause in causes if part >= 0.01]
     return [
-        f"the detection is uncertain, above all at x {x.min()} to {x.max()} and y {y.min()} to "
-        f"{y.max()} px: {', and '.join(facts)}. The density can be off by half. doubtful_mask() "
-        "marks these lines; crop them off, or count them by eye."
+        f"{UNCERTAIN}, above all at x {x.min()} to {x.max()} and y {y.min()} to "
+        f"{y.max()} px: {', and '.join(facts)}. Check these lines in edit(); "
+        "doubtful_mask() marks them."
     ]
 
 

@@ -11,6 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, whole_file
+from hyperspy_stereo.files.tables import write_csv
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.projected.picture import Picture
 
@@ -34,7 +35,7 @@ def write_archive(result: ProjectedLines, path: Path) -> Path:
         arrays[name] = np.vstack([np.zeros((0, 2)), *lines])
         arrays[f"sizes_of_{name}"] = np.array([len(line) for line in lines], int)
     if result.picture is not None:
-        arrays |= result.picture._asdict()
+        arrays |= {key: each for key, each in result.picture._asdict().items() if each is not None}
     with io.BytesIO() as buffer:
         np.savez_compressed(buffer, metadata=json.dumps(description), **arrays)
         return write_file(path, buffer.getvalue())
@@ -51,8 +52,10 @@ def read_archive(path: str | Path) -> dict[str, Any]:
             fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
         if "grey" in archive:
             sizes = int(archive["binning"]), float(archive["pixel_size"])
-            axes = [tuple(archive[key].tolist()) for key in ("origin", "signs") if key in archive]
-            fields["picture"] = Picture(archive["grey"], archive["is_valid"], *sizes, *axes)
+            names = archive.keys() & {"origin", "signs"}
+            axes: dict[str, Any] = {name: tuple(archive[name].tolist()) for name in names}
+            picture = Picture(archive["grey"], archive["is_valid"], *sizes)
+            fields["picture"] = picture._replace(all_pixels=archive.get("all_pixels"), **axes)
         return fields
 
 
@@ -65,5 +68,4 @@ def write_table(result: ProjectedLines, path: Path) -> Path:
     figures = {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
     table = result.table()
     table = table.reindex(range(max(len(table), 1))).assign(**figures, format=FORMAT)
-    # With the byte order mark, a spreadsheet reads µm.
-    return write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
+    return write_csv(path, table)

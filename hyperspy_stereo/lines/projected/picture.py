@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.image.grey_levels import to_grey_levels
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
-from hyperspy_stereo.neural.tiles import binned
+from hyperspy_stereo.neural.tiles import binned, unbinned
 
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
 MIN_SAME_CORRELATION = 0.97  # of two parts of one image, each with its own stretch of contrast
@@ -30,6 +30,8 @@ class Picture(NamedTuple):
         Size of a pixel of the given image, in the unit of the lines.
     origin, signs : (float, float)
         x and y of the first pixel, and whether they rise (1) or fall (-1) from it.
+    all_pixels : (H, W) uint8 ndarray or None
+        All pixels of an image that is binned, for the figure of a paper.
     """
 
     grey: np.ndarray
@@ -38,13 +40,23 @@ class Picture(NamedTuple):
     pixel_size: float
     origin: tuple[float, float] = (0.0, 0.0)
     signs: tuple[float, float] = (1.0, 1.0)
+    all_pixels: np.ndarray | None = None
 
     @classmethod
     def of_image(cls, image: np.ndarray, is_valid: np.ndarray, pixel_size: float) -> Picture:
         """Return the picture of an image and of its valid area."""
         binning = -(-max(image.shape) // MAX_PICTURE_PX)
-        grey = to_grey_levels(binned(fill_missing(image), binning))
-        return cls(grey, is_valid[::binning, ::binning], binning, pixel_size)
+        filled = fill_missing(image)
+        grey = to_grey_levels(binned(filled, binning))
+        picture = cls(grey, is_valid[::binning, ::binning], binning, pixel_size)
+        return picture._replace(all_pixels=to_grey_levels(filled)) if binning > 1 else picture
+
+    def at_own_resolution(self) -> Picture:
+        """Return the picture with all pixels of its image, if it has kept them."""
+        if self.all_pixels is None:
+            return self
+        is_valid = unbinned(self.is_valid, self.binning, self.all_pixels.shape)
+        return self._replace(grey=self.all_pixels, is_valid=is_valid, binning=1, all_pixels=None)
 
     def to_positions(self, lines: Sequence[np.ndarray]) -> list[np.ndarray]:
         """Return lines (n, 2) in px of the given image as positions on its axes."""

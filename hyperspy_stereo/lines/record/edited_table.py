@@ -1,4 +1,4 @@
-"""The network of a ``.csv`` file whose rows were edited after it was saved."""
+"""The network of a ``.csv`` file before format 20, whose rows were edited after it was saved."""
 
 from __future__ import annotations
 

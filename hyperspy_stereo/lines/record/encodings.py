@@ -135,15 +135,19 @@ def _read_fit(contents: Contents, network: LineSet) -> RefinedLines | None:
     return fit_from_state(contents.arrays, contents.meta["fit"], lines, sigma)
 
 
-def _write_burgers(burgers: np.ndarray, contents: Contents) -> None:
-    contents.arrays["burgers"] = np.nan_to_num(burgers)  # zero is no Burgers vector
+def _as_vectors(name: str) -> Encoding:
+    """Return the encoding of a Burgers vector at each point, where zero stands for none."""
 
+    def write(vectors: np.ndarray, contents: Contents) -> None:
+        contents.arrays[name] = np.nan_to_num(vectors)
 
-def _read_burgers(contents: Contents, network: LineSet) -> np.ndarray | None:
-    if not contents.has_point_array("burgers", "its Burgers vectors are"):
-        return None
-    vectors = contents.arrays["burgers"]
-    return np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
+    def read(contents: Contents, network: LineSet) -> np.ndarray | None:
+        if not contents.has_point_array(name, "its Burgers vectors are"):
+            return None
+        vectors = contents.arrays[name].reshape(-1, 3)
+        return np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
+
+    return Encoding(write, read)
 
 
 def _write_match(match: Match, contents: Contents) -> None:
@@ -189,7 +193,8 @@ FIELD_MAP = Encoding(_write_field_map, _read_field_map)
 SCAN_OVERVIEW = _as_images("scan_", lambda **arrays: ScanOverview.of_arrays(arrays, ""))
 INDEXED_PATTERN = _as_images("indexed_", IndexedPattern)
 SOURCE_IMAGES = _as_images("source_", SourceImages)
-BURGERS = Encoding(_write_burgers, _read_burgers)
+BURGERS = _as_vectors("burgers")
+OPEN_VECTORS = _as_vectors("open_vectors")
 MATCH = Encoding(_write_match, _read_match)
 SERIES = Encoding(_write_series, _read_series)
 VIEWS = Encoding(_write_views, _read_views)

@@ -124,10 +124,8 @@ def set_labels(network: LineSet, labels: Sequence[int], earlier: LineSet | None 
         _note_names(network, {label: name for label, name in named if label in labels})
 
 
-def add_label_column(table: pd.DataFrame, network: LineSet) -> None:
-    """Give a table with a row for each `line` any names, and labels that differ from indices."""
+def number_rows(table: pd.DataFrame, network: LineSet) -> None:
+    """Give a table with a row for each line the numbers and any names that figures print."""
+    table["line"] = labels_of(network)
     if any(names := names_of(network)):
         table.insert(1, "name", names)
-    labels = labels_of(network)
-    if labels != list(range(network.n_lines)):
-        table.insert(1, "label", labels)

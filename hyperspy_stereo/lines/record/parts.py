@@ -190,6 +190,7 @@ PARTS = (
         complete=_complete_images,
     ),
     Part("burgers", Basis.POINTS, encodings.BURGERS, take=point_values.take_burgers),
+    Part("_open_vectors", Basis.POINTS, encodings.OPEN_VECTORS, take=point_values.take_burgers),
     Part(
         "match",
         Basis.POINTS,

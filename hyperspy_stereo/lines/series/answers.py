@@ -113,7 +113,9 @@ def list_answers(network: LineSet) -> list[Answer]:
             basis = BY_EXTINCTIONS
         elif roles[line] in LOOPS:
             basis = BY_HABIT
-        answers[line] = Answer(uvw[chosen], float(of_set), basis=basis)
+        # A single vector that is too improbable to be given would pass for an assignment.
+        if len(chosen) > 1 or is_given[line].any():
+            answers[line] = Answer(uvw[chosen], float(of_set), basis=basis)
         is_by_verdicts = is_depthless[line] and is_allowed[line].any()
         possible = np.flatnonzero(is_allowed[line]) if is_by_verdicts else chosen
         is_one_class = (classes[possible] == classes[in_class]).all()

@@ -42,6 +42,8 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
     A vector is given as ±b if it has no signed one, but b and -b together reach the recorded
     ``min_probability``. Only networks of images have such vectors. `points` selects the rows.
     """
+    if network._open_vectors is not None:
+        return network._open_vectors[points]
     vectors = np.full(network.points[points].shape, np.nan)
     series = network.series
     if series is None or network.burgers is None or not kind_of(network).has_open_signs:

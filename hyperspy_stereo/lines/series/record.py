@@ -287,7 +287,7 @@ def choices_of(series: Series) -> np.ndarray:
 
 def measured_image(series: Series, index: int) -> np.ndarray:
     """Return an image for the eye: with its lettering and margins, which the search fills in."""
-    image, arrays = series.images[index], series._posed_arrays
+    image, arrays = series.images[index], series._posed_arrays or series._fit_arrays
     if f"covered{index}" not in arrays:
         return image
     # Ink saturates, as it would else take the grey levels from the specimen.

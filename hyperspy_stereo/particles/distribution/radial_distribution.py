@@ -260,7 +260,7 @@ class RadialDistribution:
         return table
 
     def save(self, path: str | Path) -> Path:
-        """Write the table as ``.csv``, with its settings in lines that begin with ``#``."""
+        """Write the table as ``.csv``, which ``load()`` opens again."""
         path = Path(path)
         if path.suffix.lower() != ".csv":
             raise ValueError(f"A g(r) is written as .csv; {path.name!r} was given.")

@@ -9,7 +9,9 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
 from matplotlib.lines import Line2D
+from matplotlib.patches import Polygon
 
+from hyperspy_stereo.lines.series.chosen_area import list_outlines
 from hyperspy_stereo.lines.series.findings import ALL_IMAGES, PLURALS, Finding, Kind
 from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.plotting.style import OKABE_ITO
@@ -52,6 +54,14 @@ def draw_findings(
         ]
         lines = LineCollection(paths, color=COLOURS[kind], lw=WIDTH_PT, ls=_dashes(kind))
         ax.add_collection(lines, autolim=False)
+
+
+def draw_chosen_area(ax: Axes, network: DislocationNetwork, image: int) -> None:
+    """Draw the polygons that a user has set on one image."""
+    for outline in list_outlines(network):
+        if outline.image == image:
+            polygon = Polygon(outline.vertices, fill=False, ec="white", ls="--", lw=WIDTH_PT)
+            ax.add_artist(polygon).set_zorder(3)
 
 
 def finding_handles(findings: Sequence[Finding]) -> list[Line2D]:

@@ -33,6 +33,7 @@ from hyperspy_stereo.plotting.annotated.colouring import (
     line_scale,
     width_in_em,
 )
+from hyperspy_stereo.plotting.annotated.findings import draw_chosen_area
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.overlay import (
     scale_bar,
@@ -184,7 +185,9 @@ def _show_image_of(
     """Draw the refocused image, the first of a series or a pair; return the lines in its pixels."""
     if network.series is not None and first_image(network) is not None:
         paths = network.split_by_line(network.series.positions[:, 0].astype(float))
-        return show_series_image(ax, network.series, 0, width, units=step_units(network)), paths
+        ax = show_series_image(ax, network.series, 0, width, units=step_units(network))
+        draw_chosen_area(ax, network, 0)
+        return ax, paths
     if image is not None or network.refocused_image is not None:
         paths = network.split_by_line(network.points_in_scan[:, :2])
         return show_refocused(ax, network, width, image), paths

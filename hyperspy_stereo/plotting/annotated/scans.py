@@ -39,6 +39,7 @@ from hyperspy_stereo.plotting.annotated.colouring import (
     line_scale,
 )
 from hyperspy_stereo.plotting.annotated.findings import (
+    draw_chosen_area,
     draw_findings,
     finding_handles,
     project_findings,
@@ -105,6 +106,7 @@ def plot_scans(
         paths = draw_scan(ax, network, index, numbered)
         draw_findings(ax, findings, of_findings, index)
         if lines:
+            draw_chosen_area(ax, network, index)
             _draw_lines(ax, paths, colours, is_extinct[:, index])
         if lines and has_depths(network):  # only a signed vector needs a sense
             numbered_paths = [paths[line] for line in numbered]

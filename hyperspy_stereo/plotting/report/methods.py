@@ -13,6 +13,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
+from hyperspy_stereo.lines.density import LACKS_EVIDENCE
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import recording_noun
@@ -69,7 +70,9 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *([DEVELOPMENT] if ".dev" in str(version) else []),
         *_scan(stereo, series),
     ]
-    if kind_of(result).oriented_by == "notes":
+    if stereo.get(LACKS_EVIDENCE):
+        paragraphs = [[*of_data, "The lines were read from a table, which has no further methods."]]
+    elif kind_of(result).oriented_by == "notes":
         paragraphs = [
             [*of_data, *image_methods.describe_images(result)],
             [*image_methods.describe_geometry(result), *image_methods.describe_image_fit(result)],

@@ -77,7 +77,7 @@ def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
     is_in_space = has_depths(network)
     overview = scene_html(network) if is_in_space else figures_html(network)
     results = {"Network": micrograph_html(network) + key_figures_html(network, summary) + overview}
-    if "classes" in dict(summary) or not is_in_space:
+    if "classes" in dict(summary) or (network.series is not None and not is_in_space):
         classes = network.class_table()[["class", "lines", "length", "fraction"]]
         note = f"Lengths are in {network.units}."
         results["Classes of Burgers vectors"] = table_html(classes, network.units, note)
@@ -124,9 +124,11 @@ def _record_sections(result: Any, things: str) -> dict[str, str]:
 def _line_tables(network: Any) -> str:
     """Return the crystallography of the lines and their geometry, in tables that fit the page."""
     table = network.line_table()
+    if "name" in table:
+        table = table.iloc[np.lexsort([table.line, table.name, table.name == ""])]
     if not has_depths(network):
         table = table.dropna(axis="columns", how="all") if len(table) else table
-    numbers = [name for name in ("line", "label") if name in table]
+    numbers = [name for name in ("line", "name") if name in table]
     of_crystal = [name for name in CRYSTAL_COLUMNS if name in table]
     if not of_crystal:
         return table_html(table, network.units)
@@ -153,7 +155,7 @@ def _series_evidence(network: Any) -> dict[str, str]:
     """Return the sections that support the vectors and the depths of a series."""
     footnotes = "; ".join(f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items())
     note = f"The contrast of each line, with the g·b of its vector in brackets; {footnotes}."
-    table = table_html(network.evidence_table(answers=True), network.units, note)
+    table = table_html(network.evidence_table("all", answers=True), network.units, note)
     return {
         "Contrast under each reflection": evidence_html(network) + table,
         "Cross-validation": prediction_html(network),

@@ -30,8 +30,8 @@ def table_html(table: Any, units: str, note: str = "") -> str:
     if in_scan:  # as in all figures, and not in the rotated views
         order = dict.fromkeys(in_scan.get(name, name) for name in table)
         table = table.drop(columns=list(in_scan.values())).rename(columns=in_scan)[list(order)]
-    if "label" in table:  # as in all figures
-        table = table.assign(line=table.label).drop(columns="label").sort_values("line")
+    if "line" in table and "name" not in table:
+        table = table.sort_values("line", kind="stable")
     shown = table.head(MAX_ROWS).rename(
         columns=lambda name: HEADS.get(name, name.replace("_", " "))
     )

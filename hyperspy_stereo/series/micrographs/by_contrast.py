@@ -160,6 +160,10 @@ def as_network(
     note_microscope(template)
     corner = area.corners[0] + first.step * fit.parts[0].corner
     stored = StoredFit.of_state(state, [zero_depth] * len(state.scans)).in_image(corner, pixel_size)
+    for number, (image, part) in enumerate(zip(area.images, fit.parts, strict=True)):
+        if image.unfilled is not None:  # as `measured_image` reads it
+            is_valid = stored.arrays[f"is_valid{number}"] = image.is_valid[part.box]
+            stored.arrays[f"covered{number}"] = image.unfilled[part.box][~is_valid]
     return assemble_network(template, state, stored, segments, parts, None, fit.prediction)
 
 

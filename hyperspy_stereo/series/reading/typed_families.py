@@ -19,7 +19,8 @@ SEPARATOR = re.compile(r"(?<=[>⟩〉\]])\s*(?:,|;|and|or)\s*")
 def restrict_families(crystal: Crystal, burgers: str | Sequence[str]) -> Crystal:
     """Return a crystal with only some families of perfect vectors; its partials stay."""
     texts = SEPARATOR.split(burgers) if isinstance(burgers, str) else list(burgers)
-    kinds = {b.uvw: b.kind for b in burgers_vectors(crystal) if not b.partial}
+    vectors = burgers_vectors(crystal)
+    kinds: dict[tuple[Fraction, ...], str] = {b.uvw: b.kind for b in vectors if not b.partial}
     chosen = [kinds.get(_read_vector(str(text))) for text in texts]
     if not chosen or None in chosen:
         perfect = (family.uvw for family in crystal.burgers if not family.partial)

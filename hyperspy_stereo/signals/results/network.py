@@ -331,7 +331,8 @@ class DislocationNetwork(LineSet):
         Parameters
         ----------
         lines : int, str or sequence of them, optional
-            Numbers or names of the lines, as figures print them; by default all lines.
+            Numbers or names of the lines, as figures print them, or "all". By default the named
+            lines, or else twelve that are long and clear.
         indices : sequence of int, optional
             Scans or images that get a column each, counted from 0. By default each known
             reflection has a column, with the median visibility in its images.
@@ -564,11 +565,10 @@ class DislocationNetwork(LineSet):
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
         """Write the network; the suffix gives the format.
 
-        ``.npz`` keeps everything, ``.vtp`` (ParaView) and ``.csv`` all but the images. ``.ca``
-        (OVITO) keeps points, lines and Burgers vectors; ``.data`` (ParaDiS, ExaDiS) has fewer
+        ``.npz`` keeps everything, and ``.vtp`` (ParaView) all but the images. ``.csv`` and ``.ca``
+        (OVITO) keep points, lines and Burgers vectors; ``.data`` (ParaDiS, ExaDiS) has fewer
         nodes, which are moved into slip planes.
         """
-
         path, suffix = path_to_write(path, SUFFIXES + SIMULATION_SUFFIXES, overwrite)
         if suffix in SIMULATION_SUFFIXES:
             from hyperspy_stereo.crystallography import export_network

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -231,7 +231,8 @@ class ProjectedLines:
         ax = chart_axes(ax, *(figsize or self._figure_size(FIGURE_WIDTH_INCH)))
         ax.set_axis_off()
         others = (self.removed_lines, self.unsure_lines) if removed else ([], [])
-        draw_counted_lines(ax, self.picture, self.lines, *others, self.units)
+        picture = self.picture and self.picture.at_own_resolution()
+        draw_counted_lines(ax, picture, self.lines, *others, self.units)
         return ax
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
@@ -312,7 +313,8 @@ class ProjectedLines:
         from hyperspy_stereo.plotting.style import new_figure, png_of
 
         figure = new_figure(*self._figure_size(width), dpi, layout="constrained")
-        self.plot(figure.add_subplot())
+        binned = self.picture and self.picture._replace(all_pixels=None)  # enough for a screen
+        replace(self, picture=binned).plot(figure.add_subplot())
         return png_of(figure, compress_level=3)
 
     def _repr_html_(self) -> str:

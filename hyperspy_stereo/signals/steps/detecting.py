@@ -43,6 +43,7 @@ from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
 )
 from hyperspy_stereo.runtime.arguments import method_options
 from hyperspy_stereo.runtime.progress import follow_dask
+from hyperspy_stereo.runtime.provenance import SOURCES, sources_of
 from hyperspy_stereo.runtime.view_entries import APERTURES, RECORDED
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals.renewal import ancestry
@@ -235,6 +236,8 @@ def as_map(pair: ViewStack, line, boundary, detection: dict, causes=None) -> Vie
     )
     result.metadata.add_dictionary(pair.metadata.as_dictionary())
     result.metadata.set_item("Signal.signal_type", DislocationMap._signal_type)
+    if sources := sources_of(pair):
+        result.metadata.set_item(SOURCES, "\n".join(sources))
     result.original_metadata.add_dictionary(pair.original_metadata.as_dictionary())
     usual = {"threshold": STRICT, "candidate_threshold": PERMISSIVE}
     for key, value in {**usual, **detection}.items():

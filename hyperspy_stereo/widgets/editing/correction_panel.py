@@ -7,15 +7,21 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from functools import wraps
 from html import escape
+from math import dist
 from threading import RLock
 from time import monotonic
 from typing import Any, ClassVar, NamedTuple, Self
 
 import ipywidgets as widgets
+import numpy as np
 from IPython.display import DisplayHandle, display
 
-from hyperspy_stereo.runtime.doubts import collect_doubts
-from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts, report_doubts
+from hyperspy_stereo.runtime.warning_classes import (
+    AlignmentWarning,
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.cell_output import (
     AGAIN,
@@ -27,26 +33,13 @@ from hyperspy_stereo.widgets.cell_output import (
 )
 from hyperspy_stereo.widgets.editing.edit_file import Edit, EditFile
 from hyperspy_stereo.widgets.editing.keys import Keys
-from hyperspy_stereo.widgets.view3d import rigid
+from hyperspy_stereo.widgets.editing.tools import ANY_NUMBER, POLYGON_TOOLS, Tool, make_button
 
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
 DOUBLE_CLICK_SECONDS = 0.35
-ANY_NUMBER = -1  # of positions, as for a polygon
+SAME_CLICK_PX = 7.0  # on the screen, within which a click closes a polygon or ends a line
 SHOWN_WARNINGS = (ImageQualityWarning, CalibrationWarning)
 KEYS = "Z undoes, Y redoes, Escape discards an open polygon, and H hides the lines"
-
-
-class Tool(NamedTuple):
-    """How a correction is made with the mouse, and how many positions it takes."""
-
-    hint: str
-    n_positions: int
-
-    def takes(self, n_positions: int) -> bool:
-        """Return whether a correction with so many positions can be one of this tool."""
-        return (
-            n_positions > 0 if self.n_positions == ANY_NUMBER else n_positions == self.n_positions
-        )
 
 
 class Step(NamedTuple):
@@ -71,6 +64,9 @@ def _skip_if_taken_up(tool: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(tool)
     def correct(self: CorrectionPanel, *args: Any, **kwargs: Any) -> Any:
+        takes_any_number = self._tools[tool.__name__].n_positions == ANY_NUMBER
+        if takes_any_number and len(args) == 1 and np.ndim(args[0]) == 2:  # positions as one list
+            args = tuple(args[0])
         arguments = signature.bind(self, *args, **kwargs).args[1:]
         for edit in self._taken_up:
             # A step without positions, such as a fit, is meant anew if others have followed it.
@@ -89,6 +85,8 @@ class CorrectionPanel(LastingPanel):
     _tools: ClassVar[Mapping[str, Tool]] = {}
     _status: Any  # the line of text beside the widgets
     _state: Any  # all that a correction changes
+    _canvas: Any  # on which the user clicks
+    _tool: Any  # the buttons that choose what a click does
 
     def __init_subclass__(cls) -> None:
         for name in cls._tools.keys() & vars(cls).keys():
@@ -119,7 +117,7 @@ class CorrectionPanel(LastingPanel):
         self._undone.append((step, self._state))
         self._taken_up = [edit for edit in self._taken_up if edit != step.edit]
         self._outcome = f"Undone: {step.description}"
-        self._state = step.before
+        self._state = self._revive(step.before)
         self._show_undone(step.edit)
         return self
 
@@ -128,7 +126,7 @@ class CorrectionPanel(LastingPanel):
         if not self._undone:
             raise ValueError("There is nothing to redo.")
         step, state = self._undone[-1]
-        self._go_on(step.edit, step.description, state)
+        self._go_on(step.edit, step.description, self._revive(state))
         self._undone.pop()
         self._refresh()
         return self
@@ -140,12 +138,20 @@ class CorrectionPanel(LastingPanel):
 
     @property
     def code(self) -> str:
-        """Code that repeats the corrections."""
-        return Code("\n".join([f"editor = {self._maker}", *self._script()]))
+        """Code that opens the editor on its file, if it has one, and repeats the corrections."""
+        call = self._maker
+        if self._file is not None:
+            separator = "" if call.endswith("()") else ", "
+            call = f"{call.removesuffix(')')}{separator}path={self._file.given_path!r})"
+        return Code("\n".join([f"editor = {call}", *self._script()]))
 
     def _script(self) -> list[str]:
         """Return the calls that lead from the given lines to the present ones."""
         return self.history
+
+    def _revive(self, state: Any) -> Any:
+        """Return an earlier state with what the user has set since, other than by a step."""
+        return state
 
     def _go_on(self, edit: Edit, description: str, state: Any) -> None:
         """Make a step; it is written first, so that one which is shown is never lost."""
@@ -166,6 +172,35 @@ class CorrectionPanel(LastingPanel):
             if tool is None or not tool.takes(len(edit.positions)):
                 raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
 
+    def _repeat(self, edits: Sequence[Edit]) -> list[str]:
+        """Make some steps; set aside those that are refused, and return why they were."""
+        refusals = []
+        for number, edit in enumerate(edits):
+            try:
+                self._carry_out(edit)
+            except ValueError as refusal:
+                refusals.append(str(refusal))
+                if not edit.positions:  # all later positions mean the lines that it would give
+                    self._unused += edits[number:]
+                    break
+                self._unused.append(edit)
+        return refusals
+
+    def _carry_out(self, edit: Edit) -> None:
+        getattr(self, edit.tool)(*edit.positions, *edit.arguments)
+
+    def _adopt(self, file: EditFile, doubt: str, refusals: Sequence[str]) -> list[Doubt]:
+        """Write further steps to a file whose steps were repeated; report and return its doubts."""
+        texts = [doubt] if doubt else []
+        if self._unused:
+            codes = ", ".join(edit.code for edit in self._unused)
+            fact = f"Not applied, but kept in {file.path.name}: {codes}."
+            texts.append(" ".join([fact, *dict.fromkeys(refusals)]))
+        doubts = [Doubt(text, AlignmentWarning) for text in texts]
+        report_doubts(doubts)
+        self._file, self._taken_up = file, list(self._edits)
+        return doubts
+
     def _show_undone(self, edit: Edit) -> None:
         self._refresh()
 
@@ -173,12 +208,31 @@ class CorrectionPanel(LastingPanel):
         self._refresh()
 
     def _toggle_overlay(self) -> None:
-        """Hide the lines, so that the image below them shows, or show them again."""
-        raise NotImplementedError
+        self._canvas.toggle_overlay()
+
+    def _choose_tool(self, _: Any = None) -> None:
+        self._clicks = []
+        self._show_clicks()
+        self._status.value = self._tools[self._tool.value].hint
 
     def _click(self, position: tuple[float, float]) -> None:
         """Use the chosen tool at a position of the image."""
         raise NotImplementedError
+
+    def _add_click(self, name: str, position: Any, screen_pixel: float = 0.0) -> None:
+        """Give a tool a position, and make its correction once it has all that it takes."""
+        tool, ends = self._tools[name], self._clicks[-1:]
+        ends += self._clicks[:1] if name in POLYGON_TOOLS else []
+        is_closing = tool.n_positions == ANY_NUMBER and any(
+            dist(position, end) <= SAME_CLICK_PX * screen_pixel for end in ends
+        )
+        self._clicks += [] if is_closing else [position]
+        if is_closing or len(self._clicks) == tool.n_positions:
+            positions, self._clicks = self._clicks, []
+            self._try(getattr(self, name), *positions)
+        else:
+            self._show_clicks()
+            self._status.value = f"Point {len(self._clicks)} is set. {tool.hint}"
 
     def _click_once(self, position: tuple[float, float]) -> None:
         """Pass a click on, unless it is the second of a double click that has made a correction."""
@@ -246,11 +300,16 @@ class CorrectionPanel(LastingPanel):
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:
         """Return the buttons for undo and redo; their width is in px."""
-        undo = widgets.Button(description="Undo", icon="undo", tooltip=KEYS, layout=rigid(width))
-        redo = widgets.Button(description="Redo", icon="redo", tooltip=KEYS, layout=rigid(width))
-        undo.on_click(lambda _: self._press_undo())
-        redo.on_click(lambda _: self._try(self.redo))
-        return [undo, redo]
+        return [
+            make_button("Undo", self._press_undo, width, icon="undo", tooltip=KEYS),
+            make_button("Redo", lambda: self._try(self.redo), width, icon="redo", tooltip=KEYS),
+        ]
+
+    def _zoom_buttons(self, width: int) -> list[widgets.Button]:
+        return [
+            make_button("Zoom in", lambda: self._canvas.zoom(2.0), width),
+            make_button("Zoom out", lambda: self._canvas.zoom(0.5), width),
+        ]
 
     def show(self) -> None:
         """Show the editor, and a copy for the saved notebook that follows the corrections."""

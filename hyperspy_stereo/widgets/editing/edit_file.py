@@ -17,10 +17,11 @@ from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
+from hyperspy_stereo.lines.record.stored_lines import are_same_lines, calibrated_like
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.record import find_scan, recording_noun
+from hyperspy_stereo.runtime.arguments import number_array
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
@@ -72,8 +73,6 @@ class Edit:
     def is_call(self, tool: str, arguments: Sequence[Any]) -> bool:
         """Return whether a call of a tool makes this edit; `code` rounds positions."""
         n_positions = len(self.positions)
-        if len(arguments) == 1 and np.ndim(arguments[0]) == 2:  # positions as one list
-            arguments = list(arguments[0])
         if tool != self.tool or len(arguments) < n_positions:
             return False
         for given, own in zip(arguments, self.positions, strict=False):
@@ -122,7 +121,7 @@ class EditFile:
     """The corrections of one `source`, such as a "pair" or a "scan"; other files are refused."""
 
     def __init__(self, path: str | Path, source: str) -> None:
-        self.source = source
+        self.source, self.given_path = source, str(path)
         self.path = path_to_write(path, (".json",))[0].absolute()
         self._image = ""  # the fingerprint of the source
         self._texts: list[tuple[DislocationNetwork, bytes]] = []  # that were written last
@@ -222,24 +221,24 @@ class EditFile:
 
     def write(self, corrections: Corrections) -> None:
         """Replace the file by one with these corrections."""
-        self.check_unchanged()
         assert corrections.corrected is not None  # an editor always knows its lines
         steps = [*corrections.edits, *corrections.later]
         start, corrected, *fits = self._encode(
             [corrections.start, corrections.corrected, *corrections.fits.values()]
         )
         content = {
-            "format": FORMAT,
-            "version": VERSION,
-            "source": self.source,
             "edits": [vars(step) for step in steps],
             "n_made": len(corrections.edits),
-            "image": self._image,
             "points": self.points,
         }
-        entries = {name: json.dumps(value).encode() for name, value in content.items()}
         by_step = _join_as_json(dict(zip(corrections.fits, fits, strict=True)))
-        raw = _join_as_json(entries | {"start": start, "corrected": corrected, "fits": by_step})
+        self._write(content, start=start, corrected=corrected, fits=by_step)
+
+    def _write(self, content: dict[str, Any], **encoded: bytes) -> None:
+        self.check_unchanged()
+        head = {"format": FORMAT, "version": VERSION, "source": self.source, "image": self._image}
+        entries = {name: json.dumps(value).encode() for name, value in (head | content).items()}
+        raw = _join_as_json(entries | encoded)
         write_file(self.path, raw)
         self._last_seen = raw
 
@@ -282,6 +281,11 @@ class EditFile:
             f"{assumption}; if not, open the file with those. Check the result: the next "
             "correction stores the lines in the file."
         )
+
+
+def as_plain(positions: Sequence[Any]) -> tuple[tuple[float, ...], ...]:
+    """Return positions as an `Edit` keeps them."""
+    return tuple(tuple(number_array(each, "A position").ravel().tolist()) for each in positions)
 
 
 def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:

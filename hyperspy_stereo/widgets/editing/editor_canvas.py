@@ -13,7 +13,7 @@ from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.editing import REACH
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
-from hyperspy_stereo.widgets.canvas import Latest, live_canvas
+from hyperspy_stereo.widgets.canvas import MouseCanvas
 
 WIDTH_INCH = 5.2
 PX_PER_INCH = 100  # of the page, whatever the screen makes of them
@@ -24,27 +24,19 @@ PICK_RADIUS_PX = 10.0  # on the screen
 DRAG_PX = 4.0  # on the screen: a press that moves farther pans, and is no click
 
 
-class ZoomCanvas:
+class ZoomCanvas(MouseCanvas):
     """Axes with an image and its scale `bar`, which zoom, pan, and report clicks in its px."""
 
     def __init__(self, ax: Any, bar: Any, pixel_size: float, units: str) -> None:
-        self.ax, self.figure = ax, ax.figure
+        super().__init__(ax)
         self._bar, self._calibration = bar, (pixel_size, units)
         self._whole = np.array([ax.get_xlim(), ax.get_ylim()])
-        self._press: Any = None
-        self._is_live = self._is_dragging = False
-        self._latest = Latest()
 
     def live(self, on_click: Callable[[tuple[float, float]], None]) -> Any:
         """Return the widget, which calls `on_click` with the position of each click."""
-        self._on_click, self._is_live = on_click, True
-        canvas = live_canvas(self.figure)
-        canvas.layout.width, canvas.layout.flex = f"{self.figure.bbox.width:.0f}px", "0 0 auto"
+        self._on_click = on_click
+        canvas = self._connect()
         canvas.capture_scroll = True
-        canvas.mpl_connect("button_press_event", self._pressed)
-        canvas.mpl_connect("button_release_event", self._released)
-        canvas.mpl_connect("motion_notify_event", self._moved)
-        canvas.mpl_connect("figure_leave_event", self._left)
         canvas.mpl_connect("scroll_event", self._scrolled)
         return canvas
 
@@ -91,20 +83,12 @@ class ZoomCanvas:
         self._bar = scale_bar(self.ax, tuple(np.ptp(limits, axis=1)[::-1]), *self._calibration)
         self._redraw()
 
-    def _redraw(self) -> None:
-        if self._is_live:
-            self._latest.soon(self.figure.canvas.draw_idle)
-
     def _scrolled(self, event: Any) -> None:
         if event.inaxes is self.ax:
             self.zoom(ZOOM_STEP ** np.sign(event.step), (event.xdata, event.ydata))
 
-    def _pressed(self, event: Any) -> None:
-        if event.inaxes is self.ax:
-            self._press, self._is_dragging = event, False
-
     def _left(self, _: Any) -> None:
-        self._press = None  # a release outside of the canvas is never reported
+        self._press = None
 
     def _released(self, _: Any) -> None:
         press, self._press = self._press, None
@@ -149,10 +133,12 @@ class EditorCanvas(ZoomCanvas):
         (self._marks,) = self.ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
         self._paths: list[np.ndarray] = []
         self._hovered: int | None = None
+        #: Gives the outline (n, 2) that a click at a position would complete.
+        self.outline_at: Callable[[np.ndarray], np.ndarray] | None = None
 
     def show(self, lines: list[np.ndarray], boundaries: list[np.ndarray], clicks: list) -> None:
         """Draw lines and boundaries (n, 2), and the clicks that wait for another."""
-        self._paths, self._hovered = lines, None
+        self._paths, self._hovered, self.outline_at = lines, None, None
         self._lines.set_segments(lines)
         self._boundaries.set_segments(boundaries)
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
@@ -165,6 +151,10 @@ class EditorCanvas(ZoomCanvas):
         self.ax.images[0].set_data(np.where(np.isfinite(image), stretch(image), 1.0))
 
     def _hover(self, position: np.ndarray) -> None:
+        if self.outline_at is not None:
+            self.highlight.set(data=tuple(self.outline_at(position).T), markevery=None)
+            self._redraw()
+            return
         distances = [np.hypot(*(path - position).T).min() for path in self._paths]
         nearest = int(np.argmin(distances)) if min(distances, default=np.inf) <= REACH else None
         if nearest != self._hovered:

@@ -7,8 +7,8 @@ from typing import Any
 import ipywidgets as widgets
 import numpy as np
 
+from hyperspy_stereo.series.by_hand.scan_evidence import Evidence
 from hyperspy_stereo.widgets.canvas import Latest
-from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX, ImagePane
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 

@@ -41,16 +41,16 @@ from hyperspy_stereo.scan.calibration.rollback import restore_on_failure
 from hyperspy_stereo.series.by_hand import overruling
 from hyperspy_stereo.series.by_hand.depthless_lines import follow_changed_lines, restore_follower
 from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
+from hyperspy_stereo.series.by_hand.other_scan import OtherScan, bright_field_of, other_scan_of
 from hyperspy_stereo.series.by_hand.restoring import bring_back, list_restorable
+from hyperspy_stereo.series.by_hand.scan_evidence import Evidence, check_frame, check_type
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.widgets.editing.correction_panel import Tool
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.tools import Tool
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin
-from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type
 from hyperspy_stereo.widgets.inspector.image_pane import move_image
-from hyperspy_stereo.widgets.inspector.other_scan import OtherScan, other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
 from hyperspy_stereo.widgets.inspector.section import draw_section
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
@@ -96,8 +96,8 @@ class Inspector(Editor):
     Attributes
     ----------
     lines : DislocationNetwork
-        As corrected so far. Lines keep the numbers that figures print. The index of a deleted
-        line goes to the last one, and ``line_table()`` then lists both, as `label` and `line`.
+        As corrected so far. Lines keep the numbers that figures and tables print, but the index of
+        a deleted line goes to the last one.
     selected : int or None
         The index of the line that all panes show.
 
@@ -142,7 +142,7 @@ class Inspector(Editor):
         reading = ScanReading.of(
             scan, lines if other is None else other.own_lines, show_progressbar
         )
-        bright_field = origin.bright_field_of(scan)
+        bright_field = bright_field_of(scan)
         if file is None:
             saved = Corrections(lines)
         elif file.lacks_lines:
@@ -160,9 +160,9 @@ class Inspector(Editor):
         evidence = Evidence(reading, traced, show_progressbar)
         self._open_scans = {self._scan_index: OpenScan(reading, evidence, other)}
         origin.check_same_scan(traced, bright_field, self._evidence.cores)
-        self._begin(file, saved, lines)
+        self._begin(file, saved)
 
-    def _begin(self, file: EditFile | None, saved: Corrections, given: DislocationNetwork) -> None:
+    def _begin(self, file: EditFile | None, saved: Corrections) -> None:
         """Select the longest line, and repeat the corrections of a file."""
         start = saved.start
         self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
@@ -170,7 +170,7 @@ class Inspector(Editor):
         self._in_copies = start
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
         if file is not None:
-            self._take_up(file, saved, given)
+            self._take_up(file, saved)
 
     @property
     def _evidence(self) -> Evidence | ImageEvidence:

@@ -10,11 +10,10 @@ from scipy import ndimage
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.lines.record.stored_lines import with_typed_thickness
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import Doubt, report_doubt, report_doubts
 from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
-from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.edit_file import EditFile
 
@@ -26,14 +25,6 @@ MIN_FRACTION_ON_CORES = 0.8  # of the points; in a dense foil, up to 0.7 are by 
 # The default weights and the last commit of the files that do not contain their lines.
 EARLIER_WEIGHTS = "light-field-3"
 EARLIER_COMMIT = "efe3052"
-
-
-def bright_field_of(scan: Diffraction4DStereo) -> np.ndarray:
-    """Return the counts in the disc of a calibrated scan, whose noise is that scan's alone."""
-    cleaning = scan_state.cleaning(scan)
-    if cleaning.bright_field is None:  # calibrated by an early version
-        return np.asarray(scan.data.sum(axis=(2, 3)))
-    return cleaning.in_order(cleaning.bright_field)
 
 
 def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: ScanCores) -> None:
@@ -99,9 +90,7 @@ def lines_of_earlier_file(
         AlignmentWarning,
     )
     report_doubts([doubt])
-    if lines.foil_thickness_error is not None and not has_fitted_thickness(lines):
-        earlier.set_foil_thickness(lines.foil_thickness, lines.foil_thickness_error)
-    return add_doubts(earlier, "edit", [doubt])
+    return add_doubts(with_typed_thickness(earlier, lines), "edit", [doubt])
 
 
 def _fraction_on_cores(lines: DislocationNetwork, cores: ScanCores) -> float:

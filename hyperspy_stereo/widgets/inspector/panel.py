@@ -14,7 +14,7 @@ from matplotlib import colormaps
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of, titles_of
 from hyperspy_stereo.lines.series.chosen_area import list_outlines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
@@ -32,6 +32,7 @@ from hyperspy_stereo.series.by_hand.restoring import list_fault_outlines
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
 from hyperspy_stereo.widgets.editing.correction_panel import DOUBLE_CLICK_SECONDS
 from hyperspy_stereo.widgets.editing.room import Room
+from hyperspy_stereo.widgets.editing.tools import POLYGON_TOOLS, make_tool_buttons
 from hyperspy_stereo.widgets.inspector import crop_row
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
 CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete", "restore")
-POLYGON_TOOLS = ("keep", "exclude")
 FREE_TOOLS = ("draw", "restore", "accept", "confirm_fault")  # whose clicks are on no counted line
 TOOLS_PX = 490  # width of the buttons of up to eight tools
 REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers vector."
@@ -172,12 +172,8 @@ class Panel:
             del self._hints["restore"]
         if len(inspector._scan_indices) > 1 and self._has_depths:
             self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
-        self.tool = widgets.ToggleButtons(
-            options=[(name.capitalize(), name) for name in self._hints],
-            tooltips=list(self._hints.values()),
-            style={"button_width": f"{min(TOOLS_PX // len(self._hints) - 4, 66)}px"},
-        ).add_class("stereo-tools")
-        self.tool.observe(self._chosen, "value")
+        width = min(TOOLS_PX // len(self._hints) - 4, 66)
+        self.tool = make_tool_buttons(self._hints, self._chosen, width)
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
         why_not = NOT_BY_CONTRAST if is_by_parallax(inspector.lines) else inspector._why_not_refined
         refine.disabled = bool(why_not)
@@ -189,9 +185,8 @@ class Panel:
 
     def _build_sorting(self) -> widgets.HBox:
         inspector = cast("SeriesInspector", self._inspector)
-        self.sorting_bar = bar = SortingBar(inspector, self._middle_of)
+        self.sorting_bar = bar = SortingBar(inspector, self._middle_of, self._chosen)
         self._hints |= bar.hints
-        bar.tool.observe(self._chosen, "value")
         bar.asks.observe(self._switch_pane, "value")
         return bar.widget
 
@@ -380,7 +375,7 @@ class Panel:
             line_index=network.line_index,
             scalars={"depth": marked},
             sigma=None,
-            line_labels=tuple(labels_of(network)),
+            line_labels=tuple(titles_of(network)),
         )
         show = self.view._show_lines if is_reshaped else self.view._recolour_lines
         show(tubes)
@@ -478,25 +473,12 @@ class Panel:
         elif tool == "depth":
             self._sight(position)
         elif tool in POLYGON_TOOLS:
-            self._add_vertex(position)
+            vertex = round_position(self._step * self.image.snap_to_border(pixel))
+            self._inspector._add_click(tool, vertex, self._step * self.image.screen_pixel)
         elif tool in FREE_TOOLS or (tool == "extend" and self._clicks):
             self._clicked(position)
         else:
             self._clicked(self._on_selected_line(position, is_end=tool in ("join", "extend")))
-
-    def _add_vertex(self, position: np.ndarray) -> None:
-        """Go on with a polygon, which a click on its first or last vertex closes."""
-        inspector, tool = self._inspector, self._chosen_tool
-        radius = CLICK_RADIUS_PX * self.image.screen_pixel * self._step
-        ends = [*self._clicks[:1], *self._clicks[-1:]]
-        if any(np.linalg.norm(position - end) <= radius for end in ends):
-            inspector._try(getattr(inspector, tool), *self._clicks)
-            return
-        self._clicks.append(
-            round_position(self._step * self.image.snap_to_border(position / self._step))
-        )
-        self.show_clicks()
-        self.status.value = f"Point {len(self._clicks)} is set. {self._hints[tool]}"
 
     def _snap_to_line(self, position: np.ndarray) -> np.ndarray:
         """Move a click onto a line that is near on the screen, but many pixels of a field away."""
@@ -549,15 +531,10 @@ class Panel:
     def _clicked(self, position: np.ndarray) -> None:
         """Use the chosen tool at a position of the image or the section."""
         inspector, tool = self._inspector, self._chosen_tool
-        is_click_tool = tool in inspector._tools and tool not in POLYGON_TOOLS
-        if is_click_tool:
-            self._clicks.append(round_position(position))
-        if not is_click_tool:  # in the section: show where that is
+        if tool in inspector._tools and tool not in POLYGON_TOOLS:
+            inspector._add_click(tool, round_position(position))
+        else:  # in the section: show where that is
             self.image.mark(inspector.selected, [position[:2] / self._step])
-        elif len(self._clicks) < inspector._tools[tool].n_positions:
-            self.show_clicks()
-        else:
-            inspector._try(getattr(inspector, tool), *self._clicks)
 
     def _dragged(self, start: np.ndarray, goal: np.ndarray) -> None:
         self._inspector._try(self._inspector.drag, round_position(start), round_position(goal))

@@ -16,7 +16,7 @@ from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.engines.light_field.by_hand.picking import is_in_bounding_box
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import titles_of
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, literal
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -31,7 +31,7 @@ def draw_section(
     ax: Axes, cores: ScanCores, lines: DislocationNetwork, number: int, marks_jumps: bool = True
 ) -> Line2D:
     """Draw the section along the line of an index; return the curve of its depths."""
-    traces, labels, units = traces_of(lines), labels_of(lines), lines.units
+    traces, labels, units = traces_of(lines), titles_of(lines), lines.units
     trace, step = traces[number], cores.voxel_size
     along = arc_length(trace.points[:, :2])
     path = _prolonged(trace, step)
@@ -98,7 +98,7 @@ def _prolonged(trace: Trace, step: float) -> np.ndarray:
 def _mark_crossings(
     ax: Axes,
     traces: Sequence[Trace],
-    labels: list[int],
+    labels: list[str],
     number: int,
     along: np.ndarray,
     radius: float,
@@ -117,5 +117,5 @@ def _mark_crossings(
             point = run[distances[run].argmin()]
             position = along[nearest[point]], trace.points[point, 2]
             ax.plot(*position, "o", mfc=OKABE_ITO["orange"], mec="white", ms=6)
-            text = ax.annotate(str(labels[other]), position, (4, 3), textcoords="offset points")
+            text = ax.annotate(labels[other], position, (4, 3), textcoords="offset points")
             text.set(size=8, path_effects=[withStroke(linewidth=2, foreground="white")])

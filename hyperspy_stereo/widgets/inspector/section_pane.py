@@ -14,7 +14,7 @@ from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.canvas import Latest, live_canvas
+from hyperspy_stereo.widgets.canvas import MouseCanvas
 from hyperspy_stereo.widgets.editing.editor_canvas import DRAG_PX
 from hyperspy_stereo.widgets.inspector.section import draw_section
 
@@ -22,18 +22,14 @@ SIZE_INCH = (4.7, 1.9)
 GRAB_PX = 14.0  # on the screen, from the line
 
 
-class SectionPane:
+class SectionPane(MouseCanvas):
     """The section along one line; positions are x, y and z in the frame and unit of the scan."""
 
     @plain_style
     def __init__(self, cores: ScanCores, step: float) -> None:
         self._cores, self._step = cores, step
-        self.figure = new_figure(*SIZE_INCH)
-        self.ax = self.figure.add_axes((0.125, 0.21, 0.865, 0.78))
+        super().__init__(new_figure(*SIZE_INCH).add_axes((0.125, 0.21, 0.865, 0.78)))
         self._trace: Trace | None = None
-        self._grabbed: tuple[Any, int] | None = None  # the press, and the point of the line
-        self._is_live = self._is_dragging = False
-        self._latest = Latest()
 
     def live(
         self,
@@ -41,14 +37,8 @@ class SectionPane:
         on_drag: Callable[[np.ndarray, np.ndarray], None],
     ) -> Any:
         """Return the widget, which reports a clicked point, or a dragged one and its goal."""
-        self._on_click, self._on_drag, self._is_live = on_click, on_drag, True
-        canvas = live_canvas(self.figure)
-        canvas.layout.width, canvas.layout.flex = f"{self.figure.bbox.width:.0f}px", "0 0 auto"
-        canvas.mpl_connect("button_press_event", self._pressed)
-        canvas.mpl_connect("motion_notify_event", self._moved)
-        canvas.mpl_connect("button_release_event", self._released)
-        canvas.mpl_connect("figure_leave_event", self._released)  # it hears no release outside
-        return canvas
+        self._on_click, self._on_drag = on_click, on_drag
+        return self._connect()
 
     @plain_style
     def show(self, lines: DislocationNetwork, number: int | None, marks_jumps: bool) -> None:
@@ -66,36 +56,32 @@ class SectionPane:
             self._curve = draw_section(self.ax, self._cores, lines, number, marks_jumps)
         self._redraw()
 
-    def _redraw(self) -> None:
-        if self._is_live:
-            self._latest.soon(self.figure.canvas.draw_idle)
-
-    def _pressed(self, event: Any) -> None:
-        if self._trace is None or event.inaxes is not self.ax or event.button != 1:
-            return
-        along = arc_length(self._trace.points[:, :2])
-        self._grabbed, self._is_dragging = (event, int(np.abs(along - event.xdata).argmin())), False
+    def _find_point(self, press: Any) -> int:
+        assert self._trace is not None
+        return int(np.abs(arc_length(self._trace.points[:, :2]) - press.xdata).argmin())
 
     def _moved(self, event: Any) -> None:
-        if self._grabbed is None or self._trace is None or event.inaxes is not self.ax:
+        if (press := self._press) is None or self._trace is None or event.inaxes is not self.ax:
             return
-        press, point = self._grabbed
+        point = self._find_point(press)
         on_screen = self.ax.transData.transform((0, self._trace.points[point, 2]))[1]
         if abs(press.y - on_screen) < GRAB_PX and abs(event.y - press.y) > DRAG_PX:
             self._is_dragging = True
         if self._is_dragging:
-            self._curve.set_ydata(
-                dragged_depths(self._trace, point, event.ydata, self._step, self._held)
-            )
+            depths = dragged_depths(self._trace, point, event.ydata, self._step, self._held)
+            self._curve.set_ydata(depths)
             self._redraw()
 
     def _released(self, _: Any) -> None:
-        grabbed, self._grabbed = self._grabbed, None
-        if grabbed is None or self._trace is None:
+        press, self._press = self._press, None
+        if press is None or press.button != 1 or self._trace is None:
             return
-        position = self._trace.points[grabbed[1]]
+        point = self._find_point(press)
+        position = self._trace.points[point]
         if self._is_dragging:
-            depth = np.asarray(self._curve.get_ydata())[grabbed[1]]
+            depth = np.asarray(self._curve.get_ydata())[point]
             self._on_drag(position, np.append(position[:2], depth))
         else:
             self._on_click(position)
+
+    _left = _released

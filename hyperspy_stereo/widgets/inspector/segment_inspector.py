@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.record.source_images import in_scan_frame
 from hyperspy_stereo.runtime.provenance import stereo_entry, variable_name
 from hyperspy_stereo.runtime.view_entries import VOLUME
 from hyperspy_stereo.scan.calibration.scan_state import CONVERGENCE_ANGLE
+from hyperspy_stereo.series.by_hand.scan_evidence import Evidence
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.light_field import stored_volume
 from hyperspy_stereo.signals.stereo_pair import StereoPair
@@ -21,7 +22,6 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin
-from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan
 
 ROW_HEIGHT = 0.25  # disc radii; segments within one such row across the band are shown together
@@ -78,7 +78,7 @@ class SegmentInspector(Inspector):
         maker = f"{variable_name(lines, 'lines')}.inspect({variable_name(views, 'views')})"
         Editor.__init__(self, saved.start, maker)
         self._open_scans = {self._scan_index: OpenScan(None, evidence, None)}
-        self._begin(file, saved, lines)
+        self._begin(file, saved)
 
     def _fit(self, show_progressbar: bool | None) -> DislocationNetwork:
         raise ValueError(self._why_not_refined)

@@ -17,11 +17,11 @@ from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
 from hyperspy_stereo.lines.series.record import is_by_geometry, measured_image, series_of
+from hyperspy_stereo.series.by_hand.other_scan import OtherScan
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
 from hyperspy_stereo.series.reading.pixels import check_kind, image_of
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

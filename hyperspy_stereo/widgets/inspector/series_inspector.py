@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from itertools import compress, takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 import numpy as np
 from numpy.typing import ArrayLike
@@ -41,6 +41,7 @@ from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.calibration.rollback import restore_on_failure
 from hyperspy_stereo.series.by_hand import registering, restoring
 from hyperspy_stereo.series.by_hand.marking import TracedLines
+from hyperspy_stereo.series.by_hand.other_scan import index_in_series, other_scan_of
 from hyperspy_stereo.series.by_hand.outlining import narrow_area
 from hyperspy_stereo.series.by_hand.refit import (
     refit_geometry,
@@ -48,16 +49,16 @@ from hyperspy_stereo.series.by_hand.refit import (
     simulate_matches,
     stored_fit_of,
 )
+from hyperspy_stereo.series.by_hand.scan_evidence import Evidence
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.widgets.cell_output import prepare_for_mouse
-from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, Tool
+from hyperspy_stereo.widgets.editing.correction_panel import Step
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.tools import ANY_NUMBER, POLYGON_TOOLS, Tool
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import series_images
-from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.inspector import TOOLS, Inspector, OpenScan, checked_position
-from hyperspy_stereo.widgets.inspector.other_scan import index_in_series, other_scan_of
 from hyperspy_stereo.widgets.marking.point_marker import PointMarker
 from hyperspy_stereo.widgets.questions.question import Question, ask_for_points, ask_for_verdicts
 
@@ -75,14 +76,21 @@ FACE_MARGIN = 0.2  # fraction of the thickness by which a point may be outside t
 SORTING_TOOLS = {
     "reject": Tool("Click a false line. All that look like it go too, from all images.", 1),
     "accept": Tool("Click a true line, also a blue one. All that look like it count too.", 1),
-    "keep": Tool("Click the corners of the area to keep, then the first one again.", ANY_NUMBER),
-    "exclude": Tool("Click the corners of an area to exclude, then the first again.", ANY_NUMBER),
+    **POLYGON_TOOLS,
     "keep_only": Tool("Name the lines to keep, and click Only named.", ANY_NUMBER),
     "confirm_fault": Tool("Click into a blue outline if you see a stacking fault there.", 1),
     "set_name": Tool("Click a line to name it by the next letter. Questions on it come first.", 1),
 }
 MARKS = {"reject": FALSE, "accept": TRUE}
 NEXT_STEP = "Go on with another image, or click <i>Register</i>."
+
+
+class Registration(NamedTuple):
+    """The lines that some clicked points give, and the corrections of them that can be redone."""
+
+    lines: DislocationNetwork
+    points: registering.Points
+    undone: Sequence[tuple[Step, Any]] = ()
 
 
 class SeriesInspector(Inspector):
@@ -106,6 +114,8 @@ class SeriesInspector(Inspector):
         series_of(lines, "inspect")
         self._foil, self._show_progressbar = None, show_progressbar
         self._points: registering.Points = {}
+        self._registered: list[Registration] = []  # the state before each registration
+        self._unregistered: list[Registration] = []  # and that after each one that is undone
         self._last_questions: tuple[DislocationNetwork, list[Question]] | None = None
         if not kind_of(lines).has_views:
             self._open_images(scans, lines, path)
@@ -141,6 +151,7 @@ class SeriesInspector(Inspector):
             self._points = file.points
             used = registering.list_points(lines)
             if any(list(used.get(index, ())) != list(each) for index, each in file.points.items()):
+                self._registered.append(Registration(lines, {}))
                 lines = self._register_again(lines, file.points)
         self._start_with(lines, maker, file)
 
@@ -159,7 +170,7 @@ class SeriesInspector(Inspector):
         Editor.__init__(self, saved.start, maker)
         self._open_scans = {}
         self._read_scan(0)
-        self._begin(file, saved, lines)
+        self._begin(file, saved)
 
     # Questions -------------------------------------------------------------------------------
 
@@ -174,43 +185,83 @@ class SeriesInspector(Inspector):
         seen = self._seen
         if self._last_questions is None or self._last_questions[0] is not seen:
             self._last_questions = seen, ask_for_verdicts(self.lines, seen)
-        can_register = self._has_images and not self._edits and registering.can_register(self.lines)
+        can_register = self._has_only_names and registering.can_register(self.lines)
         return (ask_for_points(self.lines) if can_register else []) + self._last_questions[1]
 
     def register(self, points: Mapping[int | str, ArrayLike]) -> SeriesInspector:
         """Register images without tilts by corresponding points, and find all lines anew.
 
-        The `points` are those of ``reconstruct_series``. This comes before all corrections.
+        The `points` are those of ``reconstruct_series``. This comes before all corrections but
+        names, and can be undone.
         """
         self._require_images("register")
-        if self._edits:
+        known: dict[Any, Any] = self._points
+        if points and all(np.array_equal(known.get(n, []), each) for n, each in points.items()):
+            return self  # the file has brought them
+        if not self._has_only_names:
             raise ValueError(
                 f"Registering finds all lines anew, so that your {len(self._edits)} corrections "
                 "would be lost. Undo them first, or open the inspector with another file."
             )
-        lines = self._register_again(self.lines, points)
+        lines, names = self._register_again(self._start, points), self._edits
+        earlier, of_lines = map(registering.list_points, (self._start, lines))
+        new_points = {n: p for n, p in of_lines.items() if p != earlier.get(n)}
+        self._registered.append(Registration(self._start, self._points))
+        self._unregistered = []
+        self._begin_anew(Registration(lines, self._points | new_points))
+        self._repeat(names)
+        self._outcome = "Registered the images, and found all lines anew."
+        return self
+
+    def undo(self) -> Self:
+        """Undo the last correction, or else the last registration."""
+        if self._edits or not self._registered:
+            return super().undo()
+        self._unregistered.append(Registration(self.lines, self._points, self._undone))
+        self._begin_anew(self._registered.pop())
+        self._outcome = "Undone: the registration of the images."
+        return self
+
+    def redo(self) -> Self:
+        """Make the correction or the registration again that was undone last."""
+        if self._undone or self._edits or not self._unregistered:
+            return super().redo()
+        self._registered.append(Registration(self.lines, self._points))
+        self._begin_anew(self._unregistered.pop())
+        self._outcome = "Registered the images."
+        return self
+
+    def _begin_anew(self, registration: Registration) -> None:
+        """Take the lines of other points as the start, in the file and in the panes."""
         copies, file, has_panel = self._copies, self._file, self._panel is not None
-        earlier = registering.list_points(self.lines)
-        of_lines = registering.list_points(lines)
-        self._points = self._points | {n: p for n, p in of_lines.items() if p != earlier.get(n)}
+        lines = self._revive(registration.lines)
         for name in ("_follower", "_traced"):
             vars(self).pop(name, None)
         self._start_with(lines, self._maker, None)
         self._copies, self._file = copies, file
+        self._points, self._undone = registration.points, list(registration.undone)
         if file is not None:
             file.points = self._points
             self._keep([], lines)
-        self._outcome = "Registered the images, and found all lines anew."
         if has_panel:
             self._widget.children = self._assemble().children
             assert self._panel is not None
             self._panel.open_questions()
             prepare_for_mouse(self._widget)
             self._update_copies_later()
-        return self
 
-    def _mark_points(self) -> PointMarker:
-        return PointMarker(registering.in_given_order(self.lines, self._images), None, NEXT_STEP)
+    @property
+    def _has_only_names(self) -> bool:
+        """Whether the corrections of some images outlast a registration."""
+        are_names = (edit.tool == "set_name" and edit.scan == 0 for edit in self._edits)
+        return self._has_images and all(are_names)
+
+    @cached_property
+    def _marker(self) -> PointMarker:
+        """Keeps the clicked points, also while the questions are closed or a result is undone."""
+        marker = PointMarker(registering.in_given_order(self.lines, self._images), None, NEXT_STEP)
+        marker._undo_button.description = "Undo point (Z)"
+        return marker
 
     # Sorting ---------------------------------------------------------------------------------
 
@@ -231,7 +282,7 @@ class SeriesInspector(Inspector):
 
     def keep_only(self, *positions: ArrayLike) -> SeriesInspector:
         """Delete all lines but those at some positions. Such a selection has no density."""
-        checked = _checked_positions(positions)
+        checked = [checked_position(each) for each in positions]
         if not checked:
             raise ValueError("keep_only() takes a position on each line that stays, and got none.")
         kept = [point_at(self._seen, position)[0] for position in checked]
@@ -321,7 +372,7 @@ class SeriesInspector(Inspector):
 
     def _outline(self, tool: str, vertices: Sequence[ArrayLike]) -> SeriesInspector:
         self._require_images(tool)
-        checked = [position[:2] for position in _checked_positions(vertices)]
+        checked = [checked_position(vertex)[:2] for vertex in vertices]
         pixels = check_polygon(self._to_pixels(np.reshape(checked, (-1, 2))))
         whole, use = self.lines, Use.KEEP if tool == "keep" else Use.EXCLUDE
         for step in takewhile(lambda step: step.edit.tool == tool == "keep", self._made[::-1]):
@@ -470,12 +521,6 @@ class SeriesInspector(Inspector):
             fitted = refit_network(self.lines, cores)
         _warn_of_worse_match(fitted)
         return fitted
-
-
-def _checked_positions(positions: Sequence[Any]) -> list[np.ndarray]:
-    """Return positions that were given one by one, or as one list."""
-    is_one_list = len(positions) == 1 and np.ndim(positions[0]) == 2
-    return [checked_position(each) for each in (positions[0] if is_one_list else positions)]
 
 
 def _find_worked_lines(lines: DislocationNetwork) -> np.ndarray:

@@ -10,19 +10,13 @@ import numpy as np
 
 from hyperspy_stereo.lines.record.labels import list_named_lines, names_of
 from hyperspy_stereo.series.by_hand.restoring import list_fault_outlines
+from hyperspy_stereo.widgets.editing.tools import make_button, make_tool_buttons
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
-LABELS = {
-    "reject": "Reject",
-    "accept": "Accept",
-    "keep": "Keep",
-    "exclude": "Exclude",
-    "confirm_fault": "Fault",
-    "set_name": "Name",
-}
+TOOLS = ("reject", "accept", "keep", "exclude", "confirm_fault", "set_name")
 TOOL_PX = 62
 
 
@@ -32,25 +26,24 @@ class SortingBar:
     `position_of` returns a position on the line of an index.
     """
 
-    def __init__(self, inspector: SeriesInspector, position_of: Callable[[int], np.ndarray]):
+    def __init__(
+        self,
+        inspector: SeriesInspector,
+        position_of: Callable[[int], np.ndarray],
+        on_tool: Callable[[Any], None],
+    ) -> None:
         self._inspector, self._position_of = inspector, position_of
         self._is_updating = False
-        tools = list(LABELS) if inspector._has_images else ["set_name"]
+        tools = list(TOOLS) if inspector._has_images else ["set_name"]
         if inspector._has_images and not list_fault_outlines(inspector._start, 0):
             tools.remove("confirm_fault")
         self.hints = {tool: inspector._tools[tool].hint for tool in tools}
-        self.tool = widgets.ToggleButtons(
-            options=[(LABELS[tool], tool) for tool in tools],
-            value=None,
-            tooltips=list(self.hints.values()),
-            style={"button_width": f"{TOOL_PX}px"},
-        ).add_class("stereo-tools")
+        self.tool = make_tool_buttons(self.hints, on_tool, TOOL_PX, value=None)
         self.name = widgets.Text(placeholder="name", continuous_update=False, layout=rigid(64))
         self.name.tooltip = "The name of the selected line, for tables and figures"
         self.name.observe(self._rename, "value")
-        self.only_named = widgets.Button(description="Only named", layout=rigid(96))
-        self.only_named.tooltip = "Delete all lines that have no name"
-        self.only_named.on_click(self._keep_named)
+        hint = "Delete all lines that have no name"
+        self.only_named = make_button("Only named", self._keep_named, 96, tooltip=hint)
         self.asks = widgets.ToggleButton(button_style="info", layout=rigid(130))
         self.asks.tooltip = "Judge by eye what the images leave open; click again for the lines"
         self.widget = widgets.HBox([self.tool, self.name, self.only_named, self.asks])
@@ -71,6 +64,6 @@ class SortingBar:
             position = self._position_of(inspector.selected)
             inspector._try(inspector.set_name, position, change["new"].strip())
 
-    def _keep_named(self, _: Any) -> None:
+    def _keep_named(self) -> None:
         positions = map(self._position_of, list_named_lines(self._inspector.lines))
         self._inspector._try(self._inspector.keep_only, *positions)

@@ -34,6 +34,7 @@ from hyperspy_stereo.runtime.summaries import (
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.editing.edit_file import Edit
 
+MAX_LISTED_LINES = 12
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
 WHY_NO_VECTOR = {
     NONE_FITS: "no candidate for b fits",
@@ -63,7 +64,7 @@ def describe_edit(
 ) -> str:
     """Return a sentence about an edit, which has left the line of an index `selected`."""
     if edit.tool == "refine":
-        return f"Refined{_describe_match(after)}."
+        return f"Refined{_describe_match(after)}. {_describe_new_vectors(before, after)}"
     if edit.tool in SORTING_VERBS:
         return _describe_sorting(edit, before, after)
     if edit.tool == "confirm_fault":
@@ -107,6 +108,19 @@ def _state_vector(row: Row) -> str:
     probability = "" if np.isnan(row.probability) else f" ({row.probability:.0%})"
     is_listed = row.has_vector or len(row.remaining) <= MAX_LISTED_VECTORS
     return f"b {'=' if is_listed else 'is among'} {' or '.join(row.conclusion)}{probability}"
+
+
+def _describe_new_vectors(before: DislocationNetwork, after: DislocationNetwork) -> str:
+    earlier, later = (_list_vectors(lines) for lines in (before, after))
+    changed = [title for title, uvw in later.items() if uvw != earlier.get(title, [0, 0, 0])]
+    listed = ", ".join(changed[:MAX_LISTED_LINES]) + " and more" * (len(changed) > MAX_LISTED_LINES)
+    return f"Changed vectors: {len(changed)}" + (f", of line {listed}." if changed else ".")
+
+
+def _list_vectors(lines: DislocationNetwork) -> dict[str, list[float]]:
+    first_points = np.searchsorted(lines.line_index, range(lines.n_lines))
+    vectors = np.nan_to_num(vectors_up_to_sign(lines, first_points)).round(3).tolist()
+    return dict(zip(titles_of(lines), vectors, strict=True))
 
 
 def _describe_match(lines: DislocationNetwork) -> str:

@@ -16,14 +16,15 @@ from hyperspy_stereo.lines.series.questions import find_clearest_images
 from hyperspy_stereo.lines.series.record import reflection_labels
 from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
-from hyperspy_stereo.widgets.marking.point_marker import PointMarker
+from hyperspy_stereo.widgets.editing.tools import make_button
 from hyperspy_stereo.widgets.questions.question import Question
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
-CROP_PX, BUTTON_PX = 330, 150
+CROP_PX = 330
+_make_button = partial(make_button, width=150)
 ANSWERS = {
     "Visible (V)": Verdict.VISIBLE,
     "Invisible (I)": Verdict.INVISIBLE,
@@ -60,7 +61,7 @@ class QuestionPane:
         self._inspector, self._draw_crop, self._describe = inspector, draw_crop, describe
         # For the numbers of lines, and None for the points: how many edits had been made by then.
         self._skipped: dict[int | None, int] = {}
-        self._marker: PointMarker | None = None
+        self._of_points: Any = None
         self.question: Question | None = None
         self._text = widgets.HTML(layout={"height": "28px", "margin": "0 2px"})
         self._crops = [widgets.HTML(layout=rigid(CROP_PX)) for _ in range(2)]
@@ -124,25 +125,22 @@ class QuestionPane:
             crop.value = caption + self._draw_crop(line, image)
 
     def _ask_for_points(self, question: Question) -> Any:
-        if self._marker is None:
-            self._marker = self._inspector._mark_points()
-            buttons = [
-                _make_button("Register (R)", self._register),
-                _make_button("Skip (S)", self._skip),
-            ]
-            self._of_points = widgets.VBox([self._marker.widget, widgets.HBox(buttons)])
+        marker = self._inspector._marker
+        if self._of_points is None:
+            register = _make_button("Register (R)", self._register)
+            buttons = widgets.HBox([register, _make_button("Skip (S)", self._skip)])
+            self._of_points = widgets.VBox([marker.widget, buttons])
             prepare_for_mouse(self._of_points)
-            self._marker._choose_image(question.index)
+            marker._choose_image(question.index)
         return self._of_points
 
     def _register(self) -> None:
-        assert self._marker is not None
         inspector = self._inspector
-        if not self._marker.points:
+        if not inspector._marker.points:
             inspector._status.value = in_red("Click three points in both images first.")
             return
         inspector._status.value = "Finding the lines anew …"
-        inspector._try(inspector.register, self._marker.points)
+        inspector._try(inspector.register, inspector._marker.points)
 
     def _answer(self, verdict: Verdict) -> None:
         if (question := self.question) is not None:
@@ -170,12 +168,6 @@ class QuestionPane:
         if self.question is not None:
             self._skipped[self.question.line] = len(self._inspector.history)
             self._inspector.select(None)
-
-
-def _make_button(label: str, action: Callable[[], object]) -> widgets.Button:
-    button = widgets.Button(description=label, layout=rigid(BUTTON_PX))
-    button.on_click(lambda _: action())
-    return button
 
 
 def _in_bold(text: str) -> str:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,13 +12,18 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected
 from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
-from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
-from hyperspy_stereo.widgets.editing.correction_panel import ANY_NUMBER, CorrectionPanel, Tool
-from hyperspy_stereo.widgets.editing.edit_file import Edit
+from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel
+from hyperspy_stereo.widgets.editing.edit_file import Edit, as_plain
 from hyperspy_stereo.widgets.editing.editor_canvas import GAINED, LOST
 from hyperspy_stereo.widgets.editing.room import Room
+from hyperspy_stereo.widgets.editing.tools import (
+    ANY_NUMBER,
+    POLYGON_TOOLS,
+    Tool,
+    make_button,
+    make_tool_buttons,
+)
 from hyperspy_stereo.widgets.single_image.canvas import MicrographCanvas
 from hyperspy_stereo.widgets.single_image.file import MicrographEditFile
 from hyperspy_stereo.widgets.view3d import rigid
@@ -33,12 +36,10 @@ TOOLS = {
     "reject": Tool("Click a false line. All that look like it are removed too.", 1),
     "accept": Tool("Click a true line, also a purple one. All that look like it count too.", 1),
     "delete": Tool("Click a false line. It alone is removed.", 1),
-    "keep": Tool("Click the corners of the area to keep, then the first one again.", ANY_NUMBER),
-    "exclude": Tool("Click the corners of an area to exclude, then the first again.", ANY_NUMBER),
+    **POLYGON_TOOLS,
     "draw": Tool("Click along a missing line, then its last point again.", ANY_NUMBER),
     "loop": Tool("Click both ends of a loop's long axis, then its rim between them.", 3),
 }
-SAME_CLICK_PX = 7.0  # on the screen, within which a click closes a polygon or ends a line
 SIDE_WIDTH_PX, BUTTON_WIDTH_PX = 272, 86
 GAPS_PX = 16  # around the image
 LEGEND = {
@@ -80,7 +81,7 @@ class MicrographEditor(CorrectionPanel):
     def __init__(self, measurement: Measurement, maker: str, path: str | Path | None) -> None:
         super().__init__(measurement.start, maker)
         self._measurement = measurement
-        self._canvas: MicrographCanvas | None = None
+        self._canvas = None
         self._shown = self._before = measurement.start  # the present state, and the last one
         self.lines: ProjectedLines = measurement.measure(measurement.start)
         if path is not None:
@@ -122,18 +123,13 @@ class MicrographEditor(CorrectionPanel):
         return self._correct("confirm")
 
     def _correct(self, tool: str, *positions: Any) -> MicrographEditor:
-        is_one_list = len(positions) == 1 and np.ndim(positions[0]) == 2
-        if is_one_list and self._tools[tool].n_positions == ANY_NUMBER:
-            positions = tuple(positions[0])
-        self._make_step(tool, positions)
+        self._carry_out(Edit(tool, as_plain(positions)))
         self._undone = []
         self._refresh()
         return self
 
-    def _make_step(self, tool: str, positions: Any) -> None:
-        state = getattr(self._state, tool)(*positions)
-        plain = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
-        self._go_on(Edit(tool, plain), tool.capitalize(), state)
+    def _carry_out(self, edit: Edit) -> None:
+        self._go_on(edit, edit.tool.capitalize(), getattr(self._state, edit.tool)(*edit.positions))
 
     def _keep(self, edits: list[Edit], by_hand: Corrected) -> None:
         if self._file is not None:
@@ -145,33 +141,21 @@ class MicrographEditor(CorrectionPanel):
         earlier = self.lines
         self.lines = self._measurement.measure(self._state, self.history)
         self._before, self._shown = self._shown, self._state
-        length = earlier.total_length
-        change = f"{self.lines.total_length / length - 1:+.0%} in length" if length else "new lines"
-        if self.lines.area != earlier.area:
-            change += f", {self.lines.area / earlier.area - 1:+.0%} in area"
-        self._outcome += f": {change}."
+        changes = [
+            f"{new / old - 1:+.0%} in {name}" if old else "new lines"
+            for name, old, new in (
+                ("length", earlier.total_length, self.lines.total_length),
+                ("area", earlier.area, self.lines.area),
+            )
+            if not np.isclose(new, old, atol=0)
+        ]
+        self._outcome += f": {', '.join(changes) or 'the same lines'}."
 
     def _take_up(self, file: MicrographEditFile) -> None:
         """Repeat the corrections of a file; those that fit no line any more stay in it."""
-        edits, has_same_lines = file.read_edits()
+        edits, doubt = file.read_edits()
         self._check_tools(edits, file)
-        for edit in edits:
-            try:
-                self._make_step(edit.tool, edit.positions)
-            except ValueError:
-                self._unused.append(edit)
-        doubts = []
-        if not has_same_lines:
-            doubts.append(
-                f"The corrections in {file.path.name} were made on other lines, as after a change "
-                "of the weights or the settings. They are repeated on these: check the result."
-            )
-        if self._unused:
-            codes = ", ".join(edit.code for edit in self._unused)
-            doubts.append(f"Not applied, but kept in {file.path.name}: {codes}.")
-        for doubt in doubts:
-            report_doubt(doubt, AlignmentWarning)
-        self._file, self._taken_up = file, list(self._edits)
+        self._adopt(file, doubt, self._repeat(edits))
         self._shown = self._state
         self._measure()
 
@@ -190,22 +174,12 @@ class MicrographEditor(CorrectionPanel):
             measurement.image, measurement.pixel_size, measurement.units
         )
         _ = self._state.detected.appearances  # now, so that the first mark is as quick as others
-        self._tool = widgets.ToggleButtons(
-            options=[(name.capitalize(), name) for name in TOOLS],
-            tooltips=[tool.hint for tool in TOOLS.values()],
-            style={"button_width": f"{BUTTON_WIDTH_PX}px"},
-            layout={"margin": "0"},
-        )
-        self._tool.observe(self._choose_tool, "value")
-        actions: dict[str, Callable[[], object]] = {
-            "Checked": partial(self._try, self.confirm),
-            "Zoom in": partial(self._canvas.zoom, 2.0),
-            "Zoom out": partial(self._canvas.zoom, 0.5),
-        }
-        buttons = self._history_buttons(BUTTON_WIDTH_PX)
-        for name, action in actions.items():
-            buttons.append(widgets.Button(description=name, layout=rigid(BUTTON_WIDTH_PX)))
-            buttons[-1].on_click(lambda _, action=action: action())
+        hints = {name: tool.hint for name, tool in TOOLS.items()}
+        self._tool = make_tool_buttons(hints, self._choose_tool, BUTTON_WIDTH_PX)
+        self._tool.layout.margin = "0"
+        checked = make_button("Checked", lambda: self._try(self.confirm), BUTTON_WIDTH_PX)
+        buttons = [*self._history_buttons(BUTTON_WIDTH_PX), checked]
+        buttons += self._zoom_buttons(BUTTON_WIDTH_PX)
         self._figures, self._status = widgets.HTML(), widgets.HTML(TOOLS["reject"].hint)
         keys = (f'<span style="color:{c};white-space:nowrap">{k}</span>' for k, c in LEGEND.items())
         wrapping = {"flex_flow": "row wrap"}
@@ -217,34 +191,13 @@ class MicrographEditor(CorrectionPanel):
         room.observe(lambda _: canvas.fit_into(room.size[0] - SIDE_WIDTH_PX - GAPS_PX), "size")
         return widgets.VBox([widgets.HBox([canvas.live(self._click_once), side]), room])
 
-    def _choose_tool(self, _: Any) -> None:
-        self._clicks = []
-        self._refresh()
-        self._status.value = TOOLS[self._tool.value].hint
-
     def _click(self, position: tuple[float, float]) -> None:
-        assert self._canvas is not None
         tool = self._tool.value
-        n_positions = TOOLS[tool].n_positions
-        if n_positions == 1:
+        if TOOLS[tool].n_positions == 1:
             position = self._canvas.snap(position, counted_only=tool != "accept")
-        elif tool in ("keep", "exclude"):
-            position = tuple(self._canvas.snap_to_border(position).tolist())
-        ends = self._clicks[-1:] if tool == "draw" else [*self._clicks[:1], *self._clicks[-1:]]
-        radius = SAME_CLICK_PX * self._canvas.screen_pixel
-        is_closing = any(np.hypot(*np.subtract(position, end)) <= radius for end in ends)
-        if not (n_positions == ANY_NUMBER and is_closing):
-            self._clicks.append((round(position[0], 1), round(position[1], 1)))
-            if len(self._clicks) != n_positions:
-                self._refresh()
-                self._status.value = f"Point {len(self._clicks)} is set. {TOOLS[tool].hint}"
-                return
-        positions, self._clicks = self._clicks, []
-        self._try(getattr(self, tool), *positions)
-
-    def _toggle_overlay(self) -> None:
-        assert self._canvas is not None
-        self._canvas.toggle_overlay()
+        elif tool in POLYGON_TOOLS:
+            position = self._canvas.snap_to_border(position)
+        self._add_click(tool, np.round(position, 1), self._canvas.screen_pixel)
 
     def _refresh(self) -> None:
         if self._state is not self._shown:

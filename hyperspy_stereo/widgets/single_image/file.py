@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from pathlib import Path
 
 import numpy as np
 
 from hyperspy_stereo.files.paths import whole_file
-from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.widgets.editing.edit_file import FORMAT, VERSION, Edit, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Edit, EditFile
 
 SOURCE = "micrograph"
 MAX_LENGTH_CHANGE = 0.01  # relative, of the lines that the corrections start from
@@ -24,10 +22,10 @@ class MicrographEditFile(EditFile):
         super().__init__(path, SOURCE)
         self._image, self._length = image_fingerprint(image), length
 
-    def read_edits(self) -> tuple[list[Edit], bool]:
-        """Return the corrections, and whether they were made on the same lines."""
+    def read_edits(self) -> tuple[list[Edit], str]:
+        """Return the corrections, and what a user has to be told about them."""
         if (content := self._content) is None:
-            return [], True
+            return [], ""
         with whole_file(self.path, "file of edits"):
             is_of_image = is_same_image(content["image"], self._image)
             length = float(content["length"])
@@ -41,19 +39,14 @@ class MicrographEditFile(EditFile):
                 "one was changed. Open the file with that image, and give each image a file of "
                 "its own."
             )
-        return edits, abs(length - self._length) <= MAX_LENGTH_CHANGE * length
+        if abs(length - self._length) <= MAX_LENGTH_CHANGE * length:
+            return edits, ""
+        return edits, (
+            f"The corrections in {self.path.name} were made on other lines, as after a change of "
+            "the weights or the settings. They are repeated on these: check the result."
+        )
 
     def write_edits(self, edits: Sequence[Edit]) -> None:
         """Replace the file by one with these corrections."""
-        self.check_unchanged()
-        content = {
-            "format": FORMAT,
-            "version": VERSION,
-            "source": SOURCE,
-            "edits": [{"tool": edit.tool, "positions": edit.positions} for edit in edits],
-            "length": self._length,
-            "image": self._image,
-        }
-        raw = f"{json.dumps(content)}\n".encode()
-        write_file(self.path, raw)
-        self._last_seen = raw
+        entries = [{"tool": edit.tool, "positions": edit.positions} for edit in edits]
+        self._write({"edits": entries, "length": self._length})

@@ -140,10 +140,7 @@ class Area:
             box = np.s_[top:bottom, left:right]
             if min(image.is_valid[box].shape) < MIN_SIDE_PX or not image.is_valid[box].any():
                 raise RegionError(image.name)
-            part = replace(
-                image, intensity=image.intensity[box], is_valid=image.is_valid[box], unfilled=None
-            )
-            parts.append(part)
+            parts.append(image.cropped(box))
             boxes.append(box)
             corner += image.step * np.array([left, top])
         return replace(self, images=parts, corners=corners, region=self.region[boxes[0]])

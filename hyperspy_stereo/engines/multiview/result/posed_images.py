@@ -89,6 +89,10 @@ class PosedImage:
     def as_recorded(self, name: str) -> RecordedImage:
         """Return these pixels as if they had been given."""
         height, width = self.intensity.shape
+        unfilled = None
+        if self.covered is not None:
+            unfilled = self.intensity.copy()
+            unfilled[~self.is_valid] = self.covered
         return RecordedImage(
             name=name,
             intensity=self.intensity,
@@ -99,6 +103,7 @@ class PosedImage:
             fingerprint="",
             sources=[],
             mode=self.mode,
+            unfilled=unfilled,
         )
 
     def measure_visibility(

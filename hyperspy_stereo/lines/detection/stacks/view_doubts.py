@@ -9,9 +9,9 @@ from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.detection.finding import ImageLines
 from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
-from hyperspy_stereo.lines.detection.trust import warnings_for
+from hyperspy_stereo.lines.detection.trust import UNCERTAIN, warnings_for
 from hyperspy_stereo.neural.tiles import binned, binned_maximum
-from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a detection warns
@@ -30,18 +30,22 @@ def warn_of_lines(
     A detector that `is_judged` by DINOv2 knows clutter, and does not depend on the polarity.
     """
     reasons: dict[str, list[int]] = {}
+    of_removed = set()
     for image, (number, lines) in zip(images, results.items(), strict=True):
+        of_removed.update(removed := _judge_removed(lines))
         doubts = [
             *_judge_lines(image, lines, is_judged),
             *_judge_scale(lines),
             *([] if is_judged else _judge_polarity(lines, expects_dark_lines)),
-            *_judge_removed(lines),
+            *removed,
         ]
         for reason in doubts:
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
         named = ", ".join(str(number) for number in numbers)
-        report_doubt(f"view {named}: {reason}", ImageQualityWarning)
+        is_for_the_eye = reason in of_removed or reason.startswith(UNCERTAIN)
+        code = DoubtCode.LINES_UNCHECKED if is_for_the_eye else None
+        report_doubt(f"view {named}: {reason}", ImageQualityWarning, code)
 
 
 def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[str]:

@@ -10,7 +10,8 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.files.tables import write_csv
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
 from hyperspy_stereo.series.reading.sheets.workbook import WORKBOOK_SUFFIXES
@@ -79,7 +80,7 @@ def write_notes_table(rows: Sequence[NotesRow], path: Path) -> None:
                 if cell.data_type == "f":  # openpyxl takes any text after = for a formula
                     cell.data_type = "s"
     else:
-        write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
+        write_csv(path, table)
 
 
 def check_files(rows: Sequence[NotesRow]) -> None:

@@ -26,8 +26,8 @@ from hyperspy_stereo.lines.projected.length_errors import (
     measure_stray_contrast,
 )
 from hyperspy_stereo.lines.projected.picture import Picture
-from hyperspy_stereo.runtime.doubt_records import doubts_of, name_subject, write_record
-from hyperspy_stereo.runtime.doubts import Doubt, report_doubts
+from hyperspy_stereo.runtime.doubt_records import doubts_of, drop_doubts, name_subject, write_record
+from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts
 from hyperspy_stereo.runtime.provenance import record_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.signals.results.projected import ProjectedLines, measure_lengths
@@ -129,6 +129,8 @@ class Measurement:
         removed, causes = state.list_removed()
         step = self.picture.binning
         stereo = self._record["Stereo"] | ({"edits": list(edits)} if edits else {})
+        if edits:
+            drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
         counted, unsure = state.list_counted(), state.list_unsure()
         pixel = state.detected.working_pixel
         length, unsure_length = (measure_lengths(each).sum() / pixel for each in (counted, unsure))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import copy
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -11,12 +12,14 @@ from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.record.parts import complete_parts
 from hyperspy_stereo.runtime.provenance import CONVERGENCE_ANGLE
-from hyperspy_stereo.signals.results.network import DislocationNetwork
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 MAX_SHIFT_PX = 0.5  # of a point that counts as the same, in the image and in its disparity
 
 
-def are_same_lines(first: DislocationNetwork, second: DislocationNetwork) -> bool:
+def are_same_lines(first: LineSet, second: LineSet) -> bool:
     """Return whether two networks of one calibration have the same points under each number."""
     if not np.array_equal(first.line_index, second.line_index):
         return False
@@ -26,9 +29,7 @@ def are_same_lines(first: DislocationNetwork, second: DislocationNetwork) -> boo
     return bool((np.abs(shifts) <= MAX_SHIFT_PX).all())
 
 
-def calibrated_like(
-    stored: DislocationNetwork, present: DislocationNetwork
-) -> tuple[DislocationNetwork, Rescaling]:
+def calibrated_like(stored: AnyLines, present: LineSet) -> tuple[AnyLines, Rescaling]:
     """Return stored lines with the scale and the images of present ones, and what has changed."""
     step_ratio = present.view_geometry.scan_step / stored.view_geometry.scan_step
     angle_ratio = _angle_ratio(stored, present)
@@ -41,12 +42,20 @@ def calibrated_like(
         lines = stored.rescale(step_ratio * stored.pixel_size, angle, units)
 
     complete_parts(lines, present)
-    if present.foil_thickness_error is not None and not has_fitted_thickness(present):
-        lines.set_foil_thickness(present.foil_thickness, present.foil_thickness_error)
-    return lines, Rescaling(stored.view_geometry, lines.view_geometry)
+    change = Rescaling(stored.view_geometry, lines.view_geometry)
+    return with_typed_thickness(lines, present), change
 
 
-def _angle_ratio(stored: DislocationNetwork, present: DislocationNetwork) -> float:
+def with_typed_thickness(lines: AnyLines, present: LineSet) -> AnyLines:
+    """Return some lines with the thickness that a user has set on the `present` ones, if any."""
+    is_typed = present.foil_thickness_error is not None and not has_fitted_thickness(present)
+    if is_typed and lines._foil_thickness != present._foil_thickness:
+        lines = copy(lines)
+        lines._foil_thickness = present._foil_thickness
+    return lines
+
+
+def _angle_ratio(stored: LineSet, present: LineSet) -> float:
     """Return the factor by which the angles of the views were corrected."""
     records = stored.metadata, present.metadata
     if all(record.has_item("Stereo.Disc") for record in records):

@@ -23,7 +23,6 @@ from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.widgets.inspector.origin import bright_field_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -79,6 +78,14 @@ def index_in_series(
     if index and own_angle is None and record.has("convergence_angle"):
         scan_state.write_convergence_angle(scan, record.convergence_angle[index])
     return index
+
+
+def bright_field_of(scan: Diffraction4DStereo) -> np.ndarray:
+    """Return the counts in the disc of a calibrated scan, whose noise is that scan's alone."""
+    cleaning = scan_state.cleaning(scan)
+    if cleaning.bright_field is None:  # calibrated by an early version
+        return np.asarray(scan.data.sum(axis=(2, 3)))
+    return cleaning.in_order(cleaning.bright_field)
 
 
 def other_scan_of(
