@@ -78,6 +78,8 @@ SUBJECTS = {
     "detection": [
         "complete",
         "density",
+        "studies",
+        "thickness",
         "real-pictures",
         "people-labels",
         "boxed-pictures",

@@ -26,6 +26,8 @@ from .runtime.warning_classes import CalibrationWarning as CalibrationWarning
 from .runtime.warning_classes import ImageQualityWarning as ImageQualityWarning
 from .series.reading.indexed_patterns import index_patterns as index_patterns
 from .series.reconstructing import reconstruct_series as reconstruct_series
+from .series.study.opening import measure_study as measure_study
+from .series.thickness.measuring import fit_thickness as fit_thickness
 from .signals.atomic_image import AtomicImage as AtomicImage
 from .signals.column_map import ColumnMap as ColumnMap
 from .signals.dislocation_map import DislocationMap as DislocationMap

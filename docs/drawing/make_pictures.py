@@ -5,6 +5,7 @@ import tempfile
 import warnings
 from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import matplotlib
 
@@ -105,6 +106,14 @@ def single_image() -> None:
     for ax, (title, lines) in zip(axes, steps.items(), strict=True):
         lines.plot(ax).set_title(f"{title}: {lines._describe_density()}")
     figure.savefig(HERE / "single_image.png", dpi=80)
+
+
+def study() -> None:
+    """The plot of the example of a study."""
+    with TemporaryDirectory() as folder:
+        notes = hyperspy_stereo.datasets.write_example("study", folder)[-1]
+        result = hyperspy_stereo.measure_study(notes, cache=folder)
+    result.plot().figure.savefig(HERE / "study.png", dpi=110)
 
 
 def simulated_truth() -> None:
@@ -465,6 +474,7 @@ if __name__ == "__main__":
         demo_comparison,
         first_steps,
         single_image,
+        study,
         simulated_truth,
         disc,
         gallery,

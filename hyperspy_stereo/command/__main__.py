@@ -77,7 +77,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             warnings.showwarning = print_once
             # Of libraries that Python 3.12 or later compiles when they are first imported.
             warnings.simplefilter("ignore", SyntaxWarning)
-            return {"batch": _batch, "series": _series}.get(options.command, _single)(options)
+            commands = {"batch": _batch, "series": _series, "study": _study}
+            return commands.get(options.command, _single)(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
         print_line(f"{parser.prog}: {error}", sys.stderr)
         return BAD_INPUT
@@ -162,6 +163,12 @@ def _batch(options: argparse.Namespace) -> int:
     return FAILED if n_failed else 0
 
 
+def _study(options: argparse.Namespace) -> int:
+    from hyperspy_stereo.command.study import run_study
+
+    return FAILED if run_study(options) else 0
+
+
 def _spellings(name: str) -> list[str]:
     """Return the options for a field of `Job`; alpha is easily taken for the holder's tilt."""
     option = f"--{name.replace('_', '-')}"
@@ -183,6 +190,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
+    study = commands.add_parser("study", help="compare the densities of specimens from micrographs")
     commands.add_parser("train", help="train, export or evaluate the neural networks")
 
     examples = demo.add_mutually_exclusive_group()
@@ -239,9 +247,15 @@ def _parser() -> argparse.ArgumentParser:
                 *_spellings(field.name), dest=field.name, help=field.metadata["help"], **action
             )
     batch.add_argument("table", type=Path, help="the jobs, as a .csv file")
-    batch.add_argument("--scheduler", help="address of a dask.distributed scheduler, or its file")
-    batch.add_argument("--workers", type=int, help="number of processes to start on this computer")
-    for command in (demo, scan, series, pair, batch):
+    study.add_argument("images", type=Path, help="a folder of images, or their table of notes")
+    study.add_argument("--thickness", help="of the images that have none in the notes, in nm")
+    study.add_argument("--thickness-error", help="its 1-sigma, in nm")
+    study.add_argument("--crystal", help="name or .cif file, to correct for the invisible lines")
+    study.add_argument("--corrections", type=Path, help="folder of the editor's files, or of ROIs")
+    for command in (batch, study):
+        command.add_argument("--scheduler", help="address or file of a dask.distributed scheduler")
+        command.add_argument("--workers", type=int, help="number of processes on this computer")
+    for command in (demo, scan, series, pair, batch, study):
         folder = Path("demo" if command is demo else "results")
         command.add_argument("--out", type=Path, default=folder, help="folder for the results")
     return parser

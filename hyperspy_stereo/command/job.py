@@ -11,14 +11,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.outputs import Result
-from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
-from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts, report_doubt, report_doubts
-from hyperspy_stereo.series.reading.sheets.cells import (
+from hyperspy_stereo.files.cells import (
     ENERGY_LIMITS_KEV,
     locate,
     read_indices,
     read_number,
 )
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts, report_doubt, report_doubts
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.job import Job, checked_scan
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.files.cells import read_number
 from hyperspy_stereo.image.inputs.modes import MODES
-from hyperspy_stereo.series.reading.sheets.cells import read_number
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.sheets.notes_files import check_files, find_rows
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table

@@ -34,10 +34,8 @@ def paint_boundary_image() -> np.ndarray:
         depth = 0.36 + 0.07 * texture(8)
         image *= 1 - depth * np.exp(-0.5 * ((beyond_boundary - offset) / 2.3) ** 2)
 
-    pixels = np.column_stack([x.ravel(), y.ravel()])
     for _ in range(N_LINES):
-        distances, _ = KDTree(_draw_line(rng)).query(pixels, distance_upper_bound=4 * LINE_SIGMA_PX)
-        profile = np.exp(-0.5 * (distances.reshape(x.shape) / LINE_SIGMA_PX) ** 2)
+        profile = paint_line(draw_line(rng, (360, SIDE_PX - 20)), SIDE_PX)
         image *= 1 - LINE_CONTRAST * rng.uniform(0.8, 1.2) * profile * (beyond_boundary < -6)
 
     in_hole = expit(135 + 5 * texture(25) - np.hypot(x - 20, y - SIDE_PX))
@@ -45,10 +43,21 @@ def paint_boundary_image() -> np.ndarray:
     return rng.poisson(ELECTRONS * image).astype(np.uint16)
 
 
-def _draw_line(rng: np.random.Generator) -> np.ndarray:
-    """Return the points (n, 2) of a wandering line."""
+def paint_line(points: np.ndarray, side_px: int) -> np.ndarray:
+    """Return a square image that is 1 on a line, and 0 away from it."""
+    radius = 4 * LINE_SIGMA_PX
+    left, top = (points.min(axis=0) - radius).astype(int).clip(0, side_px)
+    right, bottom = (points.max(axis=0) + radius + 1).astype(int).clip(0, side_px)
+    pixels = np.dstack(np.meshgrid(np.arange(left, right), np.arange(top, bottom)))
+    distances = np.full((side_px, side_px), np.inf)
+    distances[top:bottom, left:right] = KDTree(points).query(pixels, distance_upper_bound=radius)[0]
+    return np.exp(-0.5 * (distances / LINE_SIGMA_PX) ** 2)
+
+
+def draw_line(rng: np.random.Generator, limits: tuple[int, int]) -> np.ndarray:
+    """Return the points (n, 2) of a wandering line, which begins within `limits` of x and y."""
     n_steps = int(rng.integers(50, 150))
     curvature = ndimage.gaussian_filter1d(rng.normal(0, 0.16, n_steps), 8)
     angles = rng.uniform(0, 2 * np.pi) + np.cumsum(curvature)
     steps = np.column_stack([np.cos(angles), np.sin(angles)])
-    return evenly(rng.uniform(20, (360, SIDE_PX - 20)) + np.cumsum(steps, axis=0), 0.5)
+    return evenly(rng.uniform(20, limits) + np.cumsum(steps, axis=0), 0.5)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import importlib
 import json
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
@@ -14,10 +13,10 @@ from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
-import pooch
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.datasets.simulated import scan_as_signal, views_as_pair
+from hyperspy_stereo.files.paths import cache_folder
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
@@ -161,12 +160,6 @@ def _simulate_series_scan(name: str) -> ScanStack:
     return scan_stack(
         tilted, microscope, None, (36, 36), slice_thickness=4, beams="many", converged=False
     )
-
-
-def cache_folder() -> Path:
-    """Where examples are cached: ``$HYPERSPY_STEREO_CACHE``, or the user's cache folder."""
-    folder = os.environ.get("HYPERSPY_STEREO_CACHE")
-    return Path(folder).expanduser() if folder else Path(pooch.os_cache("hyperspy_stereo"))
 
 
 def _cached(name: str, simulate: Callable[[], Any]) -> Any:

@@ -121,6 +121,21 @@ def _is_evidence_table(path: Path) -> bool:
     return re.match(r"\W*line\W+(name\W+)?burgers\W+probability", _head(path)) is not None
 
 
+def _is_own_archive(path: Path) -> bool:
+    """Recognise a workbook by its creator, and ROIs by the comment of their archive."""
+    with zipfile.ZipFile(path) as archive:
+        is_workbook = path.suffix.lower() == ".xlsx"
+        said = archive.read("docProps/core.xml") if is_workbook else archive.comment
+    return PICTURE_MARK.encode() in said
+
+
+def _is_own_tiff(path: Path) -> bool:
+    import tifffile
+
+    with tifffile.TiffFile(path) as file:
+        return file.pages.first.software == PICTURE_MARK
+
+
 def _is_configuration(path: Path) -> bool:
     """Tell it from the description of weights, which quotes a configuration."""
     return "engine" in json.loads(decoded(path.read_bytes()))
@@ -142,6 +157,9 @@ LINES = FileKind("saved lines", _of_format("hyperspy_stereo dislocation network"
 PROJECTED_LINES = FileKind("the lines of an image", _of_format("hyperspy_stereo projected lines"))
 EXPORTED_LINES = FileKind("lines that this package exported", _with_marks("hyperspy_stereo"))
 PARTICLES = FileKind("saved particles", _of_format("hyperspy_stereo particle cloud"))
+WORKBOOK = FileKind("a workbook of results", _is_own_archive)
+ROI_SET = FileKind("ROIs as this package wrote them", _is_own_archive)
+OVERLAY_TIFF = FileKind("an image with lines as this package wrote it", _is_own_tiff)
 EDITS = FileKind("corrections", _with_marks('"format": "hyperspy_stereo edits"'))
 DISTRIBUTION = FileKind("a saved g(r)", _with_marks("potential,counts,expected", "correction"))
 SCORE_WEIGHTS = FileKind("weights of a score", _with_marks('"families"', '"weights"'))

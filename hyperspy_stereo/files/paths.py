@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,6 +23,14 @@ NOT_DAMAGE = (
 
 class NewerFormatError(ValueError):
     """A file was written by a newer version of this package."""
+
+
+def cache_folder() -> Path:
+    """Return the folder of examples and studies: ``$HYPERSPY_STEREO_CACHE``, or the user's."""
+    import pooch
+
+    folder = os.environ.get("HYPERSPY_STEREO_CACHE")
+    return Path(folder).expanduser() if folder else Path(pooch.os_cache("hyperspy_stereo"))
 
 
 def path_to_write(

@@ -1,4 +1,4 @@
-"""Write results as plain ``.csv`` tables, which `text_table` reads again."""
+"""Write results as workbooks, and as plain ``.csv`` tables that `text_table` reads again."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.files.writing import replacing, write_file
 
 if TYPE_CHECKING:
     import pandas as pd
 
 RECORD = "record"  # the last column, whose JSON describes the table
+MIN_COLUMN_CHARACTERS = 13
 N_RECORDS = 6  # rows that have it
 MAX_CELL_CHARACTERS = 32_000  # Excel cuts longer cells
 CONTINUED = "|"  # begins a further cell of a long record, which so is no formula
@@ -32,6 +33,23 @@ def write_csv(path: Path, table: pd.DataFrame) -> Path:
     """Write a table in UTF-8, with the mark by which a spreadsheet knows that."""
     text = table.to_csv(index=False, lineterminator="\n")
     return write_file(path, text.encode("utf-8-sig", "backslashreplace"))
+
+
+def write_workbook(path: Path, sheets: Mapping[str, pd.DataFrame], creator: str = "") -> Path:
+    """Write tables as the sheets of an ``.xlsx`` file, in which all text stays text."""
+    import pandas as pd
+
+    with replacing(path) as temporary, pd.ExcelWriter(temporary, "openpyxl") as writer:
+        writer.book.properties.creator = creator
+        for title, table in sheets.items():
+            table.to_excel(writer, sheet_name=title, index=False, freeze_panes=(1, 0))
+            for column in writer.sheets[title].columns:
+                width = max(len(str(column[0].value)) + 2, MIN_COLUMN_CHARACTERS)
+                writer.sheets[title].column_dimensions[column[0].column_letter].width = width
+                for cell in column:
+                    if cell.data_type in "fe":  # openpyxl takes text for formulas and errors
+                        cell.data_type = "s"
+    return path
 
 
 def write_described_table(path: Path, table: pd.DataFrame, description: Mapping[str, Any]) -> Path:

@@ -21,6 +21,14 @@ def point_lengths(points: np.ndarray, line: np.ndarray) -> np.ndarray:
     return out
 
 
+def measure_lengths(lines: list[np.ndarray]) -> np.ndarray:
+    """Return the length of each line (n, 2)."""
+    if not lines:
+        return np.zeros(0)
+    line_index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
+    return np.bincount(line_index, point_lengths(np.vstack(lines), line_index))
+
+
 def tangents(points: np.ndarray) -> np.ndarray:
     """(n, 2) unit vectors along a line in the image; over 5 points, as masks have steps."""
     if len(points) < 2:

@@ -345,12 +345,14 @@ class DislocationMap(ViewStack):
 
     def measure(
         self,
-        thickness: Length | None = None,
+        thickness: Any = None,
         thickness_error: Length = 0.0,
         view: int = 0,
         roi: Any = None,
         pixel_size: Length | None = None,
         units: str | None = None,
+        crystal: Any = None,
+        g: Any = None,
     ) -> ProjectedLines:
         """Return the lines of one image in its plane, with their length and density.
 
@@ -358,7 +360,8 @@ class DislocationMap(ViewStack):
         ----------
         thickness, thickness_error : length, optional
             Thickness of the foil along the beam and its 1-sigma, such as "150 nm". A bare number is
-            in the unit of the images. The density needs it.
+            in the unit of the images. The density needs it. The thickness may also be the result of
+            ``fit_thickness``, or a map of this field in nm, such as eXSpy's.
         view : int
             Number of the view, if there are several.
         roi : RectangularROI, CircleROI, PolygonROI or mask, optional
@@ -367,6 +370,8 @@ class DislocationMap(ViewStack):
         pixel_size, units : length and str, optional
             The size of a pixel, such as "2.5 nm", in place of that of the axes. The result is then
             in this unit, or in `units`, whereas a `roi` stays in that of the axes.
+        crystal, g : optional
+            The crystal, such as "Ni", and the reflection of the image, for `corrected_density`.
 
         Returns
         -------
@@ -383,24 +388,29 @@ class DislocationMap(ViewStack):
         >>> round(DislocationMap(mask).measure().total_length / 10)
         6
         """
-        measurement = self._measurement(thickness, thickness_error, view, roi, pixel_size, units)
+        settings = view, roi, pixel_size, units, crystal, g
+        measurement = self._measurement(thickness, thickness_error, *settings)
         measurement.check_result()
         return measurement.measure(measurement.start)
 
     def _measurement(
         self,
-        thickness: Length | None = None,
+        thickness: Any = None,
         thickness_error: Length = 0.0,
         view: int = 0,
         roi: Any = None,
         pixel_size: Length | None = None,
         units: str | None = None,
+        crystal: Any = None,
+        g: Any = None,
     ) -> Measurement:
+        from hyperspy_stereo.lines.projected.foil import find_visible_fraction
         from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 
         self._check_images(1)
         view, calibration = self._check_view(view), choose_calibration(self, pixel_size, units)
-        return Measurement(self._computed(), view, roi, thickness, thickness_error, calibration)
+        foil = thickness, thickness_error, find_visible_fraction(crystal, g)
+        return Measurement(self._computed(), view, roi, *foil, calibration)
 
     def _computed(self) -> Any:
         """Return this map in memory, with the doubts that its detection would have had there."""
@@ -416,12 +426,14 @@ class DislocationMap(ViewStack):
         self,
         path: str | Path | None = None,
         *,
-        thickness: Length | None = None,
+        thickness: Any = None,
         thickness_error: Length = 0.0,
         view: int = 0,
         roi: Any = None,
         pixel_size: Length | None = None,
         units: str | None = None,
+        crystal: Any = None,
+        g: Any = None,
         disparity_range: tuple[float, float] | None = None,
         min_confidence: float = 0.5,
         min_length: Length | None = None,
@@ -441,7 +453,7 @@ class DislocationMap(ViewStack):
         path : str or Path, optional
             A ``.json`` file to which each correction is written as it is made. Those that it
             contains already are repeated first.
-        thickness, thickness_error, view, roi, pixel_size, units
+        thickness, thickness_error, view, roi, pixel_size, units, crystal, g
             For one image: the foil, the part and the scale, as in :meth:`measure`.
         disparity_range, min_confidence, min_length, foil_thickness, refine, matcher
             For a pair: how its lines are matched, as in :meth:`reconstruct`.

@@ -106,10 +106,10 @@ def load(
 
 
 @records_doubts("load")
-def load_as_stored(path: Path, navigation_shape: Sequence[int] | None) -> Any:
+def load_as_stored(path: Path, navigation_shape: Sequence[int] | None, lazy: bool = True) -> Any:
     """Do as `load`, but choose none of the images of a segmented detector."""
     paths = list_files(path)
-    return _with_sources(_load(paths, navigation_shape, True, {}), paths)
+    return _with_sources(_load(paths, navigation_shape, lazy, {}), paths)
 
 
 def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:

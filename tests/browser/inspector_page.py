@@ -1,5 +1,7 @@
 """The parts of the inspector in a page of JupyterLab."""
 
+import time
+
 import numpy as np
 
 LAPTOP = (1280, 800)
@@ -37,6 +39,13 @@ def on_screen(page, element, fractions=(0.5, 0.5)):
 def press(page, name):
     buttons = "[...document.querySelectorAll('.jupyter-widgets button')]"
     page.click(on_screen(page, f"{buttons}.find(b => b.textContent.trim() === {name!r})"))
+
+
+def type_key(page, key):
+    time.sleep(0.3)  # a quicker key is taken for a slip of the finger
+    code = ord(key.upper())  # which JupyterLab reads
+    for kind in ("keyDown", "keyUp"):
+        page.send("Input.dispatchKeyEvent", type=kind, key=key, windowsVirtualKeyCode=code)
 
 
 def wait_for_text(page, text, seconds=60):

@@ -1,10 +1,8 @@
 """A figure goes from clicked points to answers by keys, and its lines are sorted by the mouse."""
 
-import time
-
 import pytest
 from headless_chromium import settled
-from inspector_page import IMAGE, LAPTOP, NOTEBOOK, WHOLE, on_screen, press, wait_for_text
+from inspector_page import IMAGE, LAPTOP, NOTEBOOK, WHOLE, on_screen, press, type_key, wait_for_text
 from served_lab import printed, run
 
 from tests.series.drawn_figure import write_rotated_pair
@@ -41,13 +39,6 @@ def page(lab, browser):
     yield page
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()
-
-
-def type_key(page, key):
-    time.sleep(0.3)  # a quicker key is taken for a slip of the finger
-    code = ord(key.upper())  # which JupyterLab reads
-    for kind in ("keyDown", "keyUp"):
-        page.send("Input.dispatchKeyEvent", type=kind, key=key, windowsVirtualKeyCode=code)
 
 
 def check_height(page, picture):

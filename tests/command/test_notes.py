@@ -7,10 +7,10 @@ from tifffile import imwrite
 
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.files.cells import read_index_cell
 from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
-from hyperspy_stereo.series.reading.sheets.cells import read_index_cell
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 from hyperspy_stereo.series.request import OperatorNotes
 

@@ -214,7 +214,7 @@ def warnings_for(
     if found.covered > LIMITS.most_covered:
         messages.append(
             f"{100 * found.covered:.0f} % of the view lies within 4 px of a line: lines that lie "
-            "so densely merge, and their matches are uncertain. Magnify more, or look at a part."
+            "so densely merge, and some of them are lost. Magnify more, or look at a part."
         )
     min_certainty = LIMITS.least_certainty
     if boundary is not None:

@@ -1,4 +1,4 @@
-"""The files of the lines of one micrograph: an archive of all, and a table of the lines."""
+"""The files of the lines of one micrograph: an archive of all, and tables."""
 
 from __future__ import annotations
 
@@ -10,18 +10,32 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.files import kinds
-from hyperspy_stereo.files.paths import check_format, path_to_read, whole_file
-from hyperspy_stereo.files.tables import write_csv
+from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
+from hyperspy_stereo.files.tables import write_csv, write_workbook
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.geometry.polyline import measure_lengths
 from hyperspy_stereo.lines.projected.picture import Picture
 
 if TYPE_CHECKING:
+    import pandas as pd
+
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 FORMAT, VERSION = "hyperspy_stereo projected lines", 2
 LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
-SCALARS += ["hidden_length", "length_error", "dislocation_index"]  # which version 1 lacks
+# Version 1 lacks these:
+SCALARS += ["hidden_length", "length_error", "dislocation_index", "visible_fraction"]
+
+
+def save_lines(result: ProjectedLines, path: str | Path, overwrite: bool) -> Path:
+    """See `ProjectedLines.save`."""
+    from hyperspy_stereo.lines.projected.imagej import write_overlay_tiff, write_roi_set
+
+    writers = {".npz": write_archive, ".csv": write_table, ".xlsx": _write_sheets}
+    writers |= {".zip": write_roi_set, ".tif": write_overlay_tiff, ".tiff": write_overlay_tiff}
+    path, suffix = path_to_write(path, tuple(writers), overwrite)
+    return writers[suffix](result, path)
 
 
 def write_archive(result: ProjectedLines, path: Path) -> Path:
@@ -41,7 +55,7 @@ def write_archive(result: ProjectedLines, path: Path) -> Path:
         return write_file(path, buffer.getvalue())
 
 
-def read_archive(path: str | Path) -> dict[str, Any]:
+def read_archive(path: str | Path, with_picture: bool = True) -> dict[str, Any]:
     """Return the fields of the result in a ``.npz`` file."""
     path, _ = path_to_read(path, (".npz",))
     with whole_file(path, "file of projected lines"), np.load(path) as archive:
@@ -50,7 +64,7 @@ def read_archive(path: str | Path) -> dict[str, Any]:
         fields = {name: description[name] for name in description.keys() & SCALARS}
         for name in archive.keys() & LINES:
             fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
-        if "grey" in archive:
+        if "grey" in archive and with_picture:
             sizes = int(archive["binning"]), float(archive["pixel_size"])
             names = archive.keys() & {"origin", "signs"}
             axes: dict[str, Any] = {name: tuple(archive[name].tolist()) for name in names}
@@ -62,10 +76,42 @@ def read_archive(path: str | Path) -> dict[str, Any]:
 def write_table(result: ProjectedLines, path: Path) -> Path:
     """Write the table of the lines as ``.csv``, with the figures of the image in each row."""
     kinds.PROJECTED_LINES.check_target(path)
+    table = result.table()
+    table = table.reindex(range(max(len(table), 1))).assign(**_list_numbers(result), format=FORMAT)
+    return write_csv(path, table)
+
+
+def _write_sheets(result: ProjectedLines, path: Path) -> Path:
+    import pandas as pd
+
+    kinds.WORKBOOK.check_target(path)
+    files = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
+    images = pd.DataFrame([{"image": files, **_list_numbers(result)}])
+    return write_workbook(path, {"images": images, "lines": result.table()}, kinds.PICTURE_MARK)
+
+
+def _list_numbers(result: ProjectedLines) -> dict[str, Any]:
     names = ["area", "total_length", "removed_length", "unsure_length", "hidden_length"]
     if result._has_thickness:
         names += ["thickness", "thickness_error", "density", "density_error", "density_units"]
-    figures = {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
-    table = result.table()
-    table = table.reindex(range(max(len(table), 1))).assign(**figures, format=FORMAT)
-    return write_csv(path, table)
+    if result._has_thickness and np.isfinite(result.visible_fraction):
+        names += ["corrected_density", "corrected_density_error"]
+    return {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
+
+
+def tabulate_lines(result: ProjectedLines) -> pd.DataFrame:
+    """See `ProjectedLines.table`."""
+    import pandas as pd
+
+    lines = [*result.lines, *result.removed_lines]
+    middles = np.reshape([line[len(line) // 2] for line in lines], (-1, 2))
+    causes = result.removed_causes or ["removed"] * len(result.removed_lines)
+    columns = {
+        "line": np.arange(len(lines)),
+        "length": measure_lengths(lines),
+        "x": middles[:, 0],
+        "y": middles[:, 1],
+        "counted": np.arange(len(lines)) < len(result.lines),
+        "cause": [""] * len(result.lines) + causes,
+    }
+    return pd.DataFrame(columns).assign(units=result.units)

@@ -5,8 +5,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 from scipy import ndimage
+
+from hyperspy_stereo.geometry.polyline import measure_lengths
+from hyperspy_stereo.lines.density import continued_lines
 
 MERGING_WIDTH_PX = 6.0  # of the strip beside a line in which another one is lost
 MAX_COVERAGE = 0.7  # of the area by those strips; beyond it, the traced length hardly grows
@@ -65,3 +70,24 @@ def estimate_length_error(
     if is_checked:
         of_detection *= CHECKED_FRACTION
     return float(np.hypot(of_detection, OF_HIDDEN * estimate_hidden_length(counted, area)))
+
+
+def assess_lines(
+    counted: list[np.ndarray],
+    unsure: list[np.ndarray],
+    n_pixels: float,
+    working_pixel: float,
+    pixel_size: float,
+    is_checked: bool = True,
+    stray_contrast: float = 0.0,
+) -> dict[str, Any]:
+    """Return the fields of `ProjectedLines` that follow from lines in px of the given image."""
+    length = measure_lengths(counted).sum() / working_pixel
+    unsure_length = measure_lengths(unsure).sum() / working_pixel
+    area = n_pixels / working_pixel**2
+    error = estimate_length_error(length, unsure_length, area, is_checked, stray_contrast)
+    return {
+        "hidden_length": float(estimate_hidden_length(length, area) * working_pixel * pixel_size),
+        "length_error": float(error * working_pixel * pixel_size),
+        "dislocation_index": continued_lines(counted, working_pixel).tolist(),
+    }

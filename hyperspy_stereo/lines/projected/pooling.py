@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import combinations
-from typing import TYPE_CHECKING, Any
+from math import hypot
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -16,8 +17,29 @@ from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
+ERRORS = ("of_counting", "of_detection", "of_thickness")
 MICROMETRES_PER_METRE = 1e6
 MAX_SHARED_FRACTION = 0.02  # of an area, as along the border of two regions
+
+
+class Mean(NamedTuple):
+    """The density of some areas, with the parts of its 1-sigma.
+
+    That of `sampling` is that of the `scatter` between them, which has some degrees of `freedom`,
+    or that of counting if it is larger. The other two are common to all areas.
+    """
+
+    density: float = np.nan
+    sampling: float = np.nan
+    detection: float = np.nan
+    thickness: float = np.nan
+    scatter: float = np.nan
+    freedom: float = np.nan
+
+    @property
+    def error(self) -> float:
+        """The whole 1-sigma."""
+        return float(np.linalg.norm([self.sampling, self.detection, self.thickness]))
 
 
 def list_results(results: Iterable[Any]) -> list[ProjectedLines]:
@@ -43,6 +65,30 @@ def _share_area(first: ProjectedLines, second: ProjectedLines) -> bool:
     if first.picture is None or second.picture is None:
         return first is second
     return first.picture.measure_shared_fraction(second.picture) > MAX_SHARED_FRACTION
+
+
+def describe_area(result: ProjectedLines) -> dict[str, float]:
+    """Return the density of a result, its volume in m³, and its `ERRORS`."""
+    return {
+        "density": result.density,
+        "volume": result.area * result.thickness * METRES[result.units] ** 3,
+        "of_counting": result._counting_error(),
+        "of_detection": result._detection_error(),
+        "of_thickness": result.density * result.thickness_error / result.thickness,
+    }
+
+
+def average_areas(areas: pd.DataFrame) -> Mean:
+    """Return the mean of some rows of `describe_area`, weighted by their volumes."""
+    weights = (areas.volume / areas.volume.sum()).to_numpy()
+    mean = float(weights @ areas.density)
+    squares = weights @ weights
+    by_scatter = hypot(*weights * (areas.density - mean)) / np.sqrt((1 - squares) or 1.0)
+    by_counting = hypot(*weights * areas.of_counting)
+    if mean == 0:  # the upper limit is that of the whole area
+        by_counting = 1 / np.sum(1 / areas.of_counting)
+    common = weights @ areas.of_detection, weights @ areas.of_thickness
+    return Mean(mean, max(by_scatter, by_counting), *common, by_scatter, 1 / squares - 1)
 
 
 def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:
@@ -78,21 +124,12 @@ def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:
         index=[", ".join(names) or f"image {number}" for number, names in enumerate(sources)],
     )
 
-    densities = table.density.to_numpy()
-    volumes = (table.area_um2 * table.thickness_um).to_numpy()
-    weights = volumes / volumes.sum()
-    mean = weights @ densities
-    by_scatter = np.linalg.norm(weights * (densities - mean)) / np.sqrt(1 - weights @ weights)
-    by_counting = np.linalg.norm(weights * [each._counting_error() for each in results])
-    if mean == 0:  # the upper limit is that of the whole area
-        by_counting = 1 / np.sum([1 / each._counting_error() for each in results])
-    of_thickness = (weights * densities) @ [e.thickness_error / e.thickness for e in results]
-    of_detection = weights @ [each._detection_error() for each in results]
+    mean = average_areas(pd.DataFrame(map(describe_area, results)))
     last_row = {
-        "density": mean,
-        "density_error": np.linalg.norm([max(by_scatter, by_counting), of_detection, of_thickness]),
+        "density": mean.density,
+        "density_error": mean.error,
         **{name: table[name].sum() for name in ("lines", "length_um", "area_um2")},
-        "thickness_um": volumes.sum() / table.area_um2.sum(),
+        "thickness_um": np.average(table.thickness_um, weights=table.area_um2),
         "checked": table.checked.all(),
     }
     return pd.concat([table, pd.DataFrame(last_row, index=["mean"])]).assign(units="m^-2")

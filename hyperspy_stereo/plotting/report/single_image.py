@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.projected.wording import describe_corrected_density, list_figures
 from hyperspy_stereo.plotting.report.tables import list_settings, table_html
 from hyperspy_stereo.runtime.markup import (
     html_list,
@@ -34,8 +35,8 @@ CAPTION = (
 )
 
 
-def describe_methods(result: ProjectedLines) -> str:
-    """Return how a result was made, in sentences for a paper."""
+def describe_detection(result: ProjectedLines) -> list[str]:
+    """Return the sentences on how the lines of a result were found."""
     record = result.provenance.get("Stereo", {})
     detection = record.get("Detection", {})
     how = DETECTORS.get(detection.get("method"), "were traced")
@@ -47,7 +48,12 @@ def describe_methods(result: ProjectedLines) -> str:
             "Boundaries, fringes and particles were told from them by features of DINOv2 (Oquab et "
             "al., arXiv:2304.07193)."
         )
-    sentences.append(f"The lines were {result._describe_check()}.")
+    return sentences
+
+
+def describe_methods(result: ProjectedLines) -> str:
+    """Return how a result was made, in sentences for a paper."""
+    sentences = [*describe_detection(result), f"The lines were {result._describe_check()}."]
     sentences.append(
         f"Their projected length is L = {result._with_unit(result.total_length)}, in an area of "
         f"A = {result._with_unit(result.area, power=2)} that could show lines."
@@ -59,14 +65,16 @@ def describe_methods(result: ProjectedLines) -> str:
         causes = ["counting the lines"]
         causes += ["false and missed lines"] * bool(result.length_error)
         causes += ["the thickness"] * bool(result.thickness_error)
-        error = f" ± {result.thickness_error:g}" if result.thickness_error else ""
+        error = f" ± {result.thickness_error:.3g}" if result.thickness_error else ""
         sentences.append(
-            f"With a foil thickness of t = {result.thickness:g}{error} {result.units}, and all "
+            f"With a foil thickness of t = {result.thickness:.4g}{error} {result.units}, and all "
             "line directions assumed equally frequent, the density is 4L/(πAt) = "
             f"{result._describe_density()} (Bailey and Hirsch, Phil. Mag. 5, 1960, 485). The error "
             f"is that of {' and of '.join(causes)}; lines that are invisible in this image are "
             "not included."
         )
+        if corrected := describe_corrected_density(result):
+            sentences.append(f"With those lines, the density is {corrected}.")
     elif result._has_thickness:
         sentences.append(f"The density is {result._describe_density()}.")
     return " ".join(sentences)
@@ -80,7 +88,7 @@ def write_single_report(result: ProjectedLines, path: str | Path) -> Path:
     picture = png_address(result._png(width=8.0, dpi=150.0))
     doubts = html_paragraphs(record.get("warnings", []), "warning")
     shown = {
-        "Result": html_table("", result._list_figures()) + doubts,
+        "Result": html_table("", list_figures(result)) + doubts,
         "What is counted": render("figure", picture, CAPTION),
         "Methods": html_paragraphs([result.methods]),
     }

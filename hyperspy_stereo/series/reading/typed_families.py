@@ -10,7 +10,7 @@ from fractions import Fraction
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.series.reading.sheets.cells import plain_text, read_indices
+from hyperspy_stereo.files.cells import plain_text, read_indices
 
 FAMILY = re.compile(r"(?:\(?[a1][/\N{FRACTION SLASH}]([1-9])\)?)?\s*a?\s*[<⟨〈\[](.+)[>⟩〉\]]")
 SEPARATOR = re.compile(r"(?<=[>⟩〉\]])\s*(?:,|;|and|or)\s*")

@@ -13,11 +13,11 @@ import numpy as np
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
+from hyperspy_stereo.files.cells import DOTTED, plain_text, read_indices
 from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.provenance import sources_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading.sheets.cells import DOTTED, plain_text, read_indices
 
 MIN_RUN_TOGETHER = 100  # a number from which its digits are indices that lack their commas
 EXAMPLES = "tuples such as (1, -1, 1), or texts such as '1-11' and '1 -1 1'"

@@ -10,14 +10,15 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.files.paths import path_to_write
-from hyperspy_stereo.geometry.polyline import point_lengths
+from hyperspy_stereo.geometry.polyline import measure_lengths
+from hyperspy_stereo.lines.projected.wording import list_figures
 from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.summaries import format_with_error, printable
 from hyperspy_stereo.runtime.units import METRES, MICROMETRE
 
 if TYPE_CHECKING:
     import pandas as pd
+    from hyperspy.drawing._markers.lines import Lines
     from matplotlib.axes import Axes
 
     from hyperspy_stereo.lines.projected.picture import Picture
@@ -78,6 +79,8 @@ class ProjectedLines:
         strain contours.
     dislocation_index : list of int
         The dislocation that each line is a part of, followed through crossings.
+    visible_fraction : float
+        Fraction of the Burgers vectors with g·b ≠ 0; NaN without a crystal and g.
     """
 
     lines: list[np.ndarray]
@@ -93,6 +96,7 @@ class ProjectedLines:
     hidden_length: float = 0.0
     length_error: float = 0.0
     dislocation_index: list[int] = field(default_factory=list)
+    visible_fraction: float = np.nan
 
     @cached_property
     def line_lengths(self) -> np.ndarray:
@@ -129,6 +133,16 @@ class ProjectedLines:
         of_thickness = self.density * self.thickness_error / self.thickness
         errors = self._counting_error(), self._detection_error(), of_thickness
         return float(np.linalg.norm(errors))
+
+    @property
+    def corrected_density(self) -> float:
+        """`density` with the invisible lines, if all vectors of a kind are equally frequent."""
+        return self.density / self.visible_fraction
+
+    @property
+    def corrected_density_error(self) -> float:
+        """1-sigma of `corrected_density`, without that of its assumption."""
+        return self.density_error / self.visible_fraction
 
     def _counting_error(self) -> float:
         if not self.lines:
@@ -167,20 +181,9 @@ class ProjectedLines:
 
     def table(self) -> pd.DataFrame:
         """Return a row for each counted and each removed line: its length, middle and cause."""
-        import pandas as pd
+        from hyperspy_stereo.lines.projected.files import tabulate_lines
 
-        lines = [*self.lines, *self.removed_lines]
-        middles = np.reshape([line[len(line) // 2] for line in lines], (-1, 2))
-        causes = self.removed_causes or ["removed"] * len(self.removed_lines)
-        columns = {
-            "line": np.arange(len(lines)),
-            "length": measure_lengths(lines),
-            "x": middles[:, 0],
-            "y": middles[:, 1],
-            "counted": np.arange(len(lines)) < len(self.lines),
-            "cause": [""] * len(self.lines) + causes,
-        }
-        return pd.DataFrame(columns).assign(units=self.units)
+        return tabulate_lines(self)
 
     @_WithOwnResult
     def pool(results: Iterable[ProjectedLines]) -> pd.DataFrame:  # type: ignore[misc]
@@ -236,11 +239,32 @@ class ProjectedLines:
         return ax
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
-        """Save all of the result as ``.npz``, or its figures and its table as ``.csv``."""
-        from hyperspy_stereo.lines.projected.files import write_archive, write_table
+        """Save the result; the suffix gives the format.
 
-        path, suffix = path_to_write(path, (".npz", ".csv"), overwrite)
-        return write_archive(self, path) if suffix == ".npz" else write_table(self, path)
+        ``.npz`` keeps everything. ``.csv`` and ``.xlsx`` have the figures and the table. For
+        ImageJ, ``.zip`` has the lines and the valid area as ROIs, and ``.tif`` is the calibrated
+        image with these as its overlay.
+        """
+        from hyperspy_stereo.lines.projected.files import save_lines
+
+        return save_lines(self, path, overwrite)
+
+    def with_rois(self, path: str | Path) -> ProjectedLines:
+        """Return the result for the lines and the "valid area" that were corrected in ImageJ.
+
+        Give the ``.zip`` of its ROI Manager, or a ``.tif`` with an overlay. The thickness stays.
+        """
+        from hyperspy_stereo.lines.projected.imagej import apply_rois
+
+        return apply_rois(self, path)
+
+    def to_markers(self, **style: Any) -> Lines:
+        """Return the counted lines for ``image.add_marker()``; `style` goes to HyperSpy."""
+        from hyperspy.api import plot
+
+        steps = [np.stack([line[:-1], line[1:]], axis=1) for line in self.lines]
+        segments = np.vstack([np.zeros((0, 2, 2)), *steps])
+        return plot.markers.Lines(segments, **(style or {"colors": "orange"}))
 
     @classmethod
     def load(cls, path: str | Path) -> ProjectedLines:
@@ -285,26 +309,6 @@ class ProjectedLines:
             return "not checked by eye"
         return f"checked by eye, with {n_corrections} correction{'s' * (n_corrections != 1)}"
 
-    def _list_figures(self) -> list[tuple[str, str]]:
-        """Return the names and the values that a card, a report and a table show."""
-        units = self.units
-        figures = [("density", self._describe_density())] if self._has_thickness else []
-        area = self._with_unit(self.area, power=2)
-        if self.picture is not None:
-            area += f", {self.picture.is_valid.mean():.0%} of the image"
-        figures += [
-            ("lines", f"{len(self.lines)}, {self._describe_check()}"),
-            ("projected length", self._with_unit(self.total_length)),
-            ("removed length", self._with_unit(self.removed_length)),
-            ("unsure length", self._with_unit(self.unsure_length)),
-            ("hidden by crowding", self._with_unit(self.hidden_length)),
-            ("valid area", area),
-        ]
-        if self._has_thickness:
-            error = f" ± {self.thickness_error:g}" if self.thickness_error else ""
-            figures.append(("thickness", f"{self.thickness:g}{error} {units}"))
-        return figures
-
     def _figure_size(self, width: float) -> tuple[float, float]:
         rows, columns = (1, 1) if self.picture is None else self.picture.grey.shape
         return width, width * float(np.clip(rows / columns, 0.25, 1.4)) + LEGEND_HEIGHT_INCH
@@ -319,7 +323,7 @@ class ProjectedLines:
 
     def _repr_html_(self) -> str:
         doubts = self.provenance.get("Stereo", {}).get("warnings", [])
-        return html_card("ProjectedLines", self._list_figures(), self._png(4.2), doubts)
+        return html_card("ProjectedLines", list_figures(self), self._png(4.2), doubts)
 
     def __repr__(self) -> str:
         text = f"{len(self.lines)} lines, projected length {self.total_length:.4g} {self.units}"
@@ -328,11 +332,3 @@ class ProjectedLines:
         if self.removed_lines:
             text += f"; {self.removed_length:.4g} {self.units} were removed as artefacts"
         return printable(f"<ProjectedLines: {text}; {self._describe_check()}>")
-
-
-def measure_lengths(lines: list[np.ndarray]) -> np.ndarray:
-    """Return the length of each line (n, 2)."""
-    if not lines:
-        return np.zeros(0)
-    line_index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
-    return np.bincount(line_index, point_lengths(np.vstack(lines), line_index))

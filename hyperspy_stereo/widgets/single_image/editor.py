@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -82,6 +83,7 @@ class MicrographEditor(CorrectionPanel):
         super().__init__(measurement.start, maker)
         self._measurement = measurement
         self._canvas = None
+        self._on_change: Callable[[], None] = lambda: None  # as a study follows the lines
         self._shown = self._before = measurement.start  # the present state, and the last one
         self.lines: ProjectedLines = measurement.measure(measurement.start)
         if path is not None:
@@ -150,6 +152,7 @@ class MicrographEditor(CorrectionPanel):
             if not np.isclose(new, old, atol=0)
         ]
         self._outcome += f": {', '.join(changes) or 'the same lines'}."
+        self._on_change()
 
     def _take_up(self, file: MicrographEditFile) -> None:
         """Repeat the corrections of a file; those that fit no line any more stay in it."""

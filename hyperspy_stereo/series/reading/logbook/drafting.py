@@ -80,7 +80,7 @@ def _read_folder(
 ) -> tuple[dict[Path, Signal2D], dict[Path, Signal2D], dict[Path, NotesRow]]:
     """Return the images and the patterns of a folder, and what the file of each image states."""
     images, patterns, rows = {}, {}, {}
-    for path in _list_files(folder):
+    for path in list_files(folder):
         try:
             data_sets = opening.load_data_sets(path)
             default = opening.find_default_detector(data_sets)
@@ -103,7 +103,8 @@ def _warn_of_left_out(path: Path, reason: str) -> None:
     report_doubt(f"{path.name} is left out: {reason}", CalibrationWarning)
 
 
-def _list_files(folder: Path) -> list[Path]:
+def list_files(folder: Path) -> list[Path]:
+    """Return the recordings in a folder, without their exports."""
     paths = [path for path in folder.absolute().iterdir() if not path.name.startswith(".")]
     by_stem: dict[str, Path] = {}
     for suffix in SUFFIXES:

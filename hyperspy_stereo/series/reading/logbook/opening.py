@@ -57,10 +57,12 @@ def open_pattern(source: Any) -> Any:
     return source.mean() if is_stack(source) else source
 
 
-def load_data_sets(path: Path, scan_shape: Sequence[int] | None = None) -> list[Signal2D]:
+def load_data_sets(
+    path: Path, scan_shape: Sequence[int] | None = None, lazy: bool = True
+) -> list[Signal2D]:
     """Return all images, stacks and scans of a file, without its spectra and Fourier transforms."""
     try:
-        data_sets = [load_as_stored(path, scan_shape)]
+        data_sets = [load_as_stored(path, scan_shape, lazy)]
     except SeveralDataSetsError as several:
         data_sets = several.signals
         for signal in data_sets:

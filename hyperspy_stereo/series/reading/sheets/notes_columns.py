@@ -7,13 +7,14 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from hyperspy_stereo.files.cells import ENERGY_LIMITS_KEV, plain_text
 from hyperspy_stereo.image.inputs.modes import MODES
-from hyperspy_stereo.series.reading.sheets.cells import ENERGY_LIMITS_KEV, plain_text
 
 DEGREES = {"°": 1.0, "deg": 1.0, "degree": 1.0, "degrees": 1.0, "rad": math.degrees(1)}
 NANOMETRES = {"nm": 1.0, "pm": 1e-3, "å": 0.1, "um": 1e3, "\N{GREEK SMALL LETTER MU}m": 1e3}
 KILOVOLTS = {"kev": 1.0, "kv": 1.0, "ev": 1e-3, "v": 1e-3}
 MILLIRADIANS = {"mrad": 1.0, "rad": 1e3}
+PLUS_MINUS = re.compile(r"±|\+/?-")
 AZIMUTH_LIMITS_DEG = (-360.0, 720.0)
 TILT_LIMITS_DEG = (-90.0, 90.0)
 # What follows the name in a heading: a remark in brackets, or a unit after a separator.
@@ -109,7 +110,37 @@ COLUMNS = {
         "the degrees by which the specimen appears rotated clockwise against the first image",
         DEGREES,
     ),
+    "specimen": Column(
+        "specimen",
+        r"(specimen|sample|condition|material|group)(name|id|no)?",
+        "the name of the specimen",
+    ),
+    "area": Column(
+        "area",
+        r"(area|region|field(ofview)?|site|location)(name|id|no|number)?",
+        "a name that the images of one area share",
+    ),
+    "thickness": Column(
+        "thickness",
+        r"(foil|specimen|sample|local)?thickness|t",
+        "the thickness of the foil in nm, or the file of its map",
+        NANOMETRES,
+        (5.0, 1e4),
+    ),
+    "thickness error": Column(
+        "thickness_error",
+        r"(thickness|t)?(error|err|uncertainty|sigma|σ|std|sd)((of)?(the)?(thickness|t))?"
+        r"|(d|δ|delta)(t|thickness)",
+        "the 1-sigma of the thickness in nm",
+        NANOMETRES,
+        (0.0, 1e4),
+    ),
 }
+STUDY_COLUMNS = (
+    *("file", "specimen", "thickness", "thickness error", "area", "g", "pixel size"),
+    *("mode", "detector", "frame"),
+)
+SERIES_COLUMNS = tuple(COLUMNS)[: list(COLUMNS).index("specimen")]
 # These count only where no other heading names their column: "image" may be a running number.
 VAGUE_HEADINGS = {"file": r"image(name)?|scan|micrograph", "alpha": r"(holder|stage)?tilt(angle)?"}
 
@@ -124,7 +155,7 @@ class Heading(NamedTuple):
 
 def read_heading(cell: str) -> Heading:
     """Return the column that a heading stands for, and its unit."""
-    text = " ".join(plain_text(cell).casefold().split())
+    text = " ".join(PLUS_MINUS.sub(" error ", plain_text(cell)).casefold().split())
     unit = ""
     if match := HEADING_UNIT.search(text):
         unit = re.sub(r"/\s*(px|pixel)$|\s", "", match[match.lastindex or 0].strip())

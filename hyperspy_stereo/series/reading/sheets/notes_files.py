@@ -6,12 +6,10 @@ import os
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.files.tables import write_csv
-from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.files.tables import write_csv, write_workbook
 from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow
 from hyperspy_stereo.series.reading.sheets.workbook import WORKBOOK_SUFFIXES
@@ -74,11 +72,7 @@ def write_notes_table(rows: Sequence[NotesRow], path: Path) -> None:
                 cells = [prefix + cell if FORMULA.match(str(cell)) else cell for cell in cells]
             table[name + WRITTEN_UNITS.get(name, "")] = cells
     if is_workbook:
-        with replacing(path) as temporary, pd.ExcelWriter(temporary, "openpyxl") as writer:
-            table.to_excel(writer, index=False)
-            for cell in chain.from_iterable(writer.book.active.rows):
-                if cell.data_type == "f":  # openpyxl takes any text after = for a formula
-                    cell.data_type = "s"
+        write_workbook(path, {"notes": table})
     else:
         write_csv(path, table)
 

@@ -4,21 +4,27 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from hyperspy_stereo.image.inputs.modes import MODES
-from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.series.reading.sheets.cells import (
+from hyperspy_stereo.files.cells import (
     locate,
     plain_text,
     read_index_cell,
     read_number,
 )
-from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS, Column, read_heading
+from hyperspy_stereo.image.inputs.modes import MODES
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+from hyperspy_stereo.series.reading.sheets.notes_columns import (
+    COLUMNS,
+    PLUS_MINUS,
+    SERIES_COLUMNS,
+    Column,
+    read_heading,
+)
 from hyperspy_stereo.series.reading.sheets.spreadsheet import (
     SEPARATORS,
     NumberedRows,
@@ -64,6 +70,10 @@ class NotesRow:
     frame: int | None = None
     scan_rotation: float | None = None
     image_rotation: float | None = None
+    specimen: str | None = None
+    area: str | None = None
+    thickness: float | Path | None = None
+    thickness_error: float | None = None
     index_cells: Mapping[str, str] = field(default_factory=dict, compare=False)  # as typed
 
     def read_as_hexagonal(self) -> NotesRow:
@@ -87,9 +97,11 @@ class Position(NamedTuple):
 
 
 def read_notes_table(
-    table: str | os.PathLike | pd.DataFrame, folder: Path | None = None
+    table: str | os.PathLike | pd.DataFrame,
+    folder: Path | None = None,
+    known: Sequence[str] = SERIES_COLUMNS,
 ) -> list[NotesRow]:
-    """Return the rows of a text file, a workbook or a DataFrame.
+    """Return the rows of a text file, a workbook or a DataFrame, in the `known` columns.
 
     Files are sought in the `folder`, and then beside the table, or in the working folder.
     """
@@ -108,15 +120,15 @@ def read_notes_table(
         )
     if _count_headings(rows) == 0:
         raise ValueError(
-            f"{title} has no row with the names of the columns, such as file, pattern, g, g "
-            "azimuth, alpha and beta. In a text file, commas, semicolons or tabs separate them."
+            f"{title} has no row with the names of the columns, such as "
+            f"{', '.join(known[:7])}. In a text file, commas, semicolons or tabs separate them."
         )
     folders = [path.parent] if folder is None else [folder, path.parent]
     headings = names = [stripped(cell) for cell in rows.pop(0)[1]]
     if rows and _are_units(rows[0][1]):
         units = [*rows.pop(0)[1], *[""] * len(headings)]
         names = [_with_unit(*each) for each in zip(headings, units, strict=False)]
-    columns = _find_columns(title, names, [row for row in rows if not _is_summary(row[1])])
+    columns = _find_columns(title, names, [row for row in rows if not _is_summary(row[1])], known)
     footer = _find_footer(rows, columns, folders)
     notes = []
     for number, cells in rows:
@@ -208,7 +220,9 @@ def _with_unit(heading: str, cell: str) -> str:
     return f"{heading} ({unit})" if unit and not read_heading(heading).unit else heading
 
 
-def _find_columns(title: str, cells: list[str], rows: NumberedRows) -> dict[str, Position]:
+def _find_columns(
+    title: str, cells: list[str], rows: NumberedRows, known: Sequence[str]
+) -> dict[str, Position]:
     headings = [read_heading(cell) for cell in cells]
     clear_names = {heading.name for heading in headings if not heading.is_vague}
     columns: dict[str, Position] = {}
@@ -216,7 +230,8 @@ def _find_columns(title: str, cells: list[str], rows: NumberedRows) -> dict[str,
     for number, (cell, (name, unit, is_vague)) in enumerate(zip(cells, headings, strict=True)):
         if not cell or (name == "file" and is_vague and _is_running_number(number, rows)):
             continue
-        if not name or (is_vague and name in clear_names):
+        is_measure = name == "area" and unit  # such as µm², and no name
+        if name not in known or is_measure or (is_vague and name in clear_names):
             unknown.append(cell)
             continue
         if name in columns:
@@ -234,7 +249,7 @@ def _find_columns(title: str, cells: list[str], rows: NumberedRows) -> dict[str,
         unused = f" These columns are not known: {', '.join(unknown)}." if unknown else ""
         raise ValueError(f"{title} lacks a column: 'g' with {COLUMNS['g'].contents}.{unused}")
     if unknown:
-        _warn(f"The columns {', '.join(unknown)} are not used. Known are: {', '.join(COLUMNS)}.")
+        _warn(f"The columns {', '.join(unknown)} are not used. Known are: {', '.join(known)}.")
     return columns
 
 
@@ -297,13 +312,16 @@ def _read_row(
             f"{place} has {len(cells)} cells for {width} columns. Write indices with blanks, such "
             "as 1 -1 1, and numbers with a decimal point, or separate the columns by semicolons."
         )
-    values = {}
+    values: dict[str, Any] = {}
     cells = [*cells, *[""] * width]
     for name, position in columns.items():
         cell = cells[position.number]
         fact = f"{place}, column {name!r} is {repr(cell) if cell else 'empty'}"
         request = f"Give {COLUMNS[name].contents}."
-        if plain_text(cell).casefold() in EMPTY:
+        if name == "thickness" and len(parts := PLUS_MINUS.split(cell)) == 2:
+            values |= _read_with_error(parts[0], parts[1], position.unit, f"{fact}. {request}")
+            continue
+        if plain_text(cell).casefold() in (EMPTY[:2] if name == "specimen" else EMPTY):
             if name == "file":
                 raise ValueError(f"{fact}. {request}")
             continue
@@ -324,8 +342,23 @@ def _read_row(
     return NotesRow(place, **values, index_cells=index_cells)
 
 
+def _read_with_error(value: str, error: str, unit: str, problem: str) -> dict[str, float]:
+    """Read a thickness such as 150 ± 20 nm, whose unit may stand once."""
+    match = CELL_UNIT.fullmatch(plain_text(error).casefold())
+    unit = (match and match[2]) or unit
+    try:
+        return {
+            COLUMNS[name].field: _read_quantity(cell, COLUMNS[name], unit)
+            for name, cell in (("thickness", value), ("thickness error", error))
+        }
+    except ValueError:
+        raise ValueError(problem) from None
+
+
 def _read_cell(cell: str, name: str, unit: str, folders: list[Path]) -> Any:
     """Return the value in a cell of the column of some `name`, or raise ValueError."""
+    if name == "thickness" and FILE_SUFFIX.search(cell):
+        return _find_file(cell, folders)
     if COLUMNS[name].units:
         return _read_quantity(cell, COLUMNS[name], unit)
     if name in ("g", "zone axis"):
@@ -335,6 +368,8 @@ def _read_cell(cell: str, name: str, unit: str, folders: list[Path]) -> Any:
         return _find_file(cell, folders)
     if name == "detector":
         return plain_text(cell)
+    if name in ("specimen", "area"):  # as typed, such as 10¹⁴ ions
+        return cell.removeprefix("'")
     if name == "mode" and (mode := re.sub(r"[\s_]+", "-", plain_text(cell)).upper()) in MODES:
         return mode
     if name == "frame" and (frame := read_number(cell)).is_integer():

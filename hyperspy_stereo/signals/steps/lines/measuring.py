@@ -8,10 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness
-from hyperspy_stereo.geometry.points import check_thickness
+from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
-from hyperspy_stereo.lines.density import continued_lines
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
@@ -20,17 +18,14 @@ from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
 from hyperspy_stereo.lines.detection.stacks.stored_decisions import write_decisions
 from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel
-from hyperspy_stereo.lines.projected.length_errors import (
-    estimate_hidden_length,
-    estimate_length_error,
-    measure_stray_contrast,
-)
+from hyperspy_stereo.lines.projected.foil import Thickness
+from hyperspy_stereo.lines.projected.length_errors import assess_lines, measure_stray_contrast
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.runtime.doubt_records import doubts_of, drop_doubts, name_subject, write_record
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts
 from hyperspy_stereo.runtime.provenance import record_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.signals.results.projected import ProjectedLines, measure_lengths
+from hyperspy_stereo.signals.results.projected import ProjectedLines
 from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map
 from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view
@@ -48,8 +43,8 @@ class Measurement:
     ----------
     maps, view, roi
         The map, the number of the view, and the part of it that is measured.
-    thickness, thickness_error : length, optional
-        Of the foil; a bare number is in the unit of the result.
+    thickness, thickness_error, visible_fraction
+        Of the foil, as `Thickness` and `ProjectedLines` take them.
     calibration : (float, str)
         The size of a pixel and its unit.
     """
@@ -59,15 +54,13 @@ class Measurement:
         maps: DislocationMap,
         view: int,
         roi: Any,
-        thickness: Length | None,
+        thickness: Any,
         thickness_error: Length,
+        visible_fraction: float,
         calibration: tuple[float, str],
     ) -> None:
         self.pixel_size, self.units = calibration
-        self._foil = np.nan, np.nan
-        if thickness is not None:
-            typed = as_foil_thickness(thickness, thickness_error, self.units)
-            self._foil = check_thickness(*typed, self.units)
+        self._visible_fraction = visible_fraction
         self._maps = maps.inav[view] if maps.axes_manager.navigation_dimension else maps
         self._lines = lines_of_view(self._maps, 0, roi)
         images = self._maps.attached("images")
@@ -79,7 +72,9 @@ class Measurement:
             origin=tuple((grid.origin * self.pixel_size / np.abs(grid.step)).tolist()),
             signs=tuple(np.sign(grid.step).tolist()),
         )
+        self._thickness = Thickness(thickness, thickness_error, self.units, self.picture)
         settings = {
+            "working_pixel": self.start.detected.working_pixel,
             "pixel_size": self.pixel_size,
             "roi": None if roi is None else describe_roi(roi),
         }
@@ -114,9 +109,9 @@ class Measurement:
                 "This image has no valid area: it is NaN, blank or outside the roi everywhere. "
                 "plot_overlay() shows the excluded area in green."
             )
-        if self.units == "px" and not np.isnan(self._foil[0]):
+        if self.units == "px" and not np.isnan(thickness := self._thickness.over()[0]):
             message = (
-                f"The image has no pixel size, so the thickness is taken to be {self._foil[0]:g} "
+                f"The image has no pixel size, so the thickness is taken to be {thickness:g} "
                 "px, and the density is in px⁻². Give both with their unit, such as "
                 'pixel_size="2.5 nm" and thickness="150 nm".'
             )
@@ -132,28 +127,25 @@ class Measurement:
         if edits:
             drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
         counted, unsure = state.list_counted(), state.list_unsure()
-        pixel = state.detected.working_pixel
-        length, unsure_length = (measure_lengths(each).sum() / pixel for each in (counted, unsure))
-        area = state.area.n_pixels / pixel**2
-        hidden = estimate_hidden_length(length, area)
+        sizes = state.area.n_pixels, state.detected.working_pixel, self.pixel_size
+        is_valid = state.area.is_valid[::step, ::step]
+        thickness, thickness_error = self._thickness.over(is_valid)
         # Masks are the work of an eye too.
         is_by_eye = stereo.get("Detection", {}).get("method") in BY_EYE
         is_checked = bool(edits) or is_by_eye
         stray_contrast = 0.0 if is_by_eye else self._stray_contrast
-        error = estimate_length_error(length, unsure_length, area, is_checked, stray_contrast)
         return ProjectedLines(
             lines=self.picture.to_positions(counted),
             area=state.area.n_pixels * self.pixel_size**2,
-            thickness=self._foil[0],
-            thickness_error=self._foil[1],
+            thickness=thickness,
+            thickness_error=thickness_error,
             units=self.units,
             removed_lines=self.picture.to_positions(removed),
             removed_causes=causes,
             unsure_lines=self.picture.to_positions(unsure),
-            hidden_length=float(hidden * pixel * self.pixel_size),
-            length_error=float(error * pixel * self.pixel_size),
-            dislocation_index=continued_lines(counted, pixel).tolist(),
-            picture=self.picture._replace(is_valid=state.area.is_valid[::step, ::step]),
+            picture=self.picture._replace(is_valid=is_valid),
+            visible_fraction=self._visible_fraction,
+            **assess_lines(counted, unsure, *sizes, is_checked, stray_contrast),
             provenance=self._record | {"Stereo": stereo},
         )
 

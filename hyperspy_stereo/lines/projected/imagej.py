@@ -1,0 +1,180 @@
+"""The lines and the valid area of one micrograph as ROIs of ImageJ, and back."""
+
+from __future__ import annotations
+
+import zipfile
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import numpy as np
+import tifffile
+from roifile import ROI_TYPE, ImagejRoi, roiread, roiwrite
+from skimage.measure import find_contours
+
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.paths import path_to_read, whole_file
+from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.geometry.polygon import fill_polygon
+from hyperspy_stereo.geometry.polyline import arc_length, runs
+from hyperspy_stereo.lines.projected.length_errors import assess_lines
+from hyperspy_stereo.lines.projected.picture import Picture
+from hyperspy_stereo.neural.tiles import unbinned
+from hyperspy_stereo.runtime.doubt_records import drop_doubts
+from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.units import MICROMETRE
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
+
+AREA_NAME = "valid area"
+LINE_TYPES = (ROI_TYPE.LINE, ROI_TYPE.POLYLINE, ROI_TYPE.FREELINE)
+LINE_COLOUR, AREA_COLOUR = b"\xff\xe6\x9f\x00", b"\xff\x00\x9e\x73"  # opacity, red, green, blue
+MOVE_TO, LINE_TO, CLOSE = 0, 1, 4  # the steps of a composite outline
+IMAGEJ_UNITS = {MICROMETRE: "micron", "px": "pixel", "Å": "\\u00C5"}
+CENTRE_PX = 0.5  # ImageJ counts an area from the corner of a pixel, and a line from its centre
+MAX_ROUNDING_PX = 0.01
+
+
+def write_roi_set(result: ProjectedLines, path: Path) -> Path:
+    """Write a file for the ROI Manager."""
+    kinds.ROI_SET.check_target(path)
+    with replacing(path) as temporary:
+        roiwrite(temporary, _list_rois(result), mode="w")
+        with zipfile.ZipFile(temporary, "a") as archive:
+            archive.comment = kinds.PICTURE_MARK.encode()  # which ImageJ drops when it saves
+    return path
+
+
+def write_overlay_tiff(result: ProjectedLines, path: Path) -> Path:
+    """Write the calibrated image with the ROIs as its overlay."""
+    kinds.OVERLAY_TIFF.check_target(path)
+    picture = _picture_of(result)
+    metadata = {
+        "unit": IMAGEJ_UNITS.get(result.units, result.units),
+        "Overlays": [roi.tobytes() for roi in _list_rois(result)],
+    }
+    with replacing(path) as temporary:
+        tifffile.imwrite(
+            temporary,
+            picture.grey,
+            imagej=True,
+            resolution=(1 / picture.pixel_size,) * 2,
+            software=kinds.PICTURE_MARK,
+            metadata=metadata,
+        )
+    return path
+
+
+def _picture_of(result: ProjectedLines) -> Picture:
+    """Return the picture on the pixels of the given image."""
+    if result.picture is None:
+        raise ValueError("These lines keep no image. Measure them again.")
+    picture = result.picture.at_own_resolution()
+    if picture.binning > 1:  # as in files of format 1
+        shape = tuple(picture.binning * np.array(picture.grey.shape))
+        enlarged = unbinned(picture.grey, picture.binning, shape)
+        return picture._replace(all_pixels=enlarged).at_own_resolution()
+    return picture
+
+
+def _list_rois(result: ProjectedLines) -> list[ImagejRoi]:
+    picture = _picture_of(result)
+    rois = []
+    for number, line in enumerate(picture.to_pixels(result.lines)):
+        roi = ImagejRoi.frompoints(line.astype(float), name=f"line {number}")
+        roi.roitype, roi.stroke_color = ROI_TYPE.POLYLINE, LINE_COLOUR
+        rois.append(roi)
+    return [*rois, _outline_area(picture.is_valid)]
+
+
+def _outline_area(is_valid: np.ndarray) -> ImagejRoi:
+    """Return one ROI of all parts of a mask, with their holes."""
+    steps: list[float] = []
+    for contour in find_contours(np.pad(is_valid, 1), 0.5):
+        vertices = contour[:, ::-1] - 1 + CENTRE_PX
+        is_corner = np.diff(vertices, 2, axis=0).any(axis=1)
+        corners = vertices[:-1][np.append(True, is_corner)]
+        codes = np.append(MOVE_TO, np.full(len(corners) - 1, LINE_TO))
+        steps += [*np.column_stack([codes, corners]).ravel(), CLOSE]
+    rows, columns = (np.flatnonzero(is_valid.any(axis)) for axis in (1, 0))
+    return ImagejRoi(
+        roitype=ROI_TYPE.RECT,
+        name=AREA_NAME,
+        left=int(columns[0]),
+        top=int(rows[0]),
+        right=int(columns[-1]) + 1,
+        bottom=int(rows[-1]) + 1,
+        stroke_color=AREA_COLOUR,
+        shape_roi_size=len(steps),
+        multi_coordinates=np.array(steps, np.float32),
+    )
+
+
+def apply_rois(result: ProjectedLines, path: str | Path) -> ProjectedLines:
+    """See `ProjectedLines.with_rois`."""
+    path, _ = path_to_read(path, (".zip", ".roi", ".tif", ".tiff"))
+    picture = _picture_of(result)
+    drawn, is_valid = _read_rois(path, picture)
+    lines = [part for line in drawn for part in _clip(line, is_valid)]
+    has_same_area = np.array_equal(is_valid, picture.is_valid)
+    if has_same_area and _are_same(drawn, picture.to_pixels(result.lines)):
+        return result  # so it does not count as checked
+
+    assert result.picture is not None
+    step = result.picture.binning
+    area = result.area if has_same_area else is_valid.sum() * picture.pixel_size**2
+    edits = [*result._edits, f"ImageJ: {path.name}"]
+    stereo = result.provenance.get("Stereo", {}) | {"edits": edits}
+    drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
+    working_pixel = stereo.get("Reconstruction", {}).get("working_pixel", 1.0)
+    return replace(
+        result,
+        lines=picture.to_positions(lines),
+        area=float(area),
+        unsure_lines=[],
+        picture=result.picture._replace(is_valid=is_valid[::step, ::step]),
+        provenance=result.provenance | {"Stereo": stereo},
+        **assess_lines(lines, [], area / picture.pixel_size**2, working_pixel, picture.pixel_size),
+    )
+
+
+def _read_rois(path: Path, picture: Picture) -> tuple[list[np.ndarray], np.ndarray]:
+    """Return the lines (n, 2) of a file in px, and its valid area or else that of the picture."""
+    with whole_file(path, "file with ROIs of ImageJ"):
+        rois = roiread(path)
+    lines, is_valid = [], picture.is_valid
+    for roi in rois if isinstance(rois, list) else [rois]:
+        paths = [np.asarray(each, float) for each in roi.coordinates(multi=True)]
+        if roi.roitype in LINE_TYPES:
+            lines += paths
+        elif roi.name.casefold() == AREA_NAME:
+            parts = [fill_polygon(each - CENTRE_PX, is_valid.shape) for each in paths]
+            is_valid = np.logical_xor.reduce(parts)
+        else:
+            raise ValueError(
+                f"The ROI {roi.name!r} of {path.name} is no line. Trace a loop with the segmented "
+                f"or the freehand line, and call the ROI of the area {AREA_NAME!r}."
+            )
+    limits = np.array(is_valid.shape[::-1]) * 1.05
+    if not is_valid.any() or any((line > limits).any() for line in lines):
+        raise ValueError(f"The ROIs of {path.name} are not on this image of {is_valid.shape} px.")
+    return lines, is_valid
+
+
+def _clip(line: np.ndarray, is_valid: np.ndarray) -> list[np.ndarray]:
+    """Return the parts of a line in a mask, with its own vertices and further ones between them."""
+    along = arc_length(line)
+    samples = np.union1d(along, np.arange(0, along[-1]))
+    points = np.column_stack([np.interp(samples, along, values) for values in line.T])
+    columns, rows = np.rint(points).astype(int).clip(0, np.array(is_valid.shape[::-1]) - 1).T
+    inside = np.flatnonzero(is_valid[rows, columns])
+    parts = runs(inside, np.zeros(len(points))) if len(inside) else []
+    return [points[part] for part in parts if len(part) > 1]
+
+
+def _are_same(first: list[np.ndarray], second: list[np.ndarray]) -> bool:
+    return len(first) == len(second) and all(
+        one.shape == other.shape and np.allclose(one, other, atol=MAX_ROUNDING_PX)
+        for one, other in zip(first, second, strict=True)
+    )

@@ -1,0 +1,1 @@
+"""A study: the micrographs of several specimens, and their densities."""

@@ -1,0 +1,228 @@
+"""What a study hands over: its sentences, its report, its workbook, and the files for ImageJ."""
+
+from __future__ import annotations
+
+import io
+import zipfile
+from base64 import b64encode
+from itertools import combinations
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING
+
+import numpy as np
+import pandas as pd
+from markupsafe import Markup
+
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.paths import path_to_write
+from hyperspy_stereo.files.tables import write_workbook
+from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.lines.projected.wording import ASSUMPTION
+from hyperspy_stereo.plotting.report.single_image import CAPTION, describe_detection
+from hyperspy_stereo.plotting.report.tables import table_html
+from hyperspy_stereo.plotting.style import new_figure, plain_style
+from hyperspy_stereo.runtime.markup import html_paragraphs, html_table, png_address, render
+from hyperspy_stereo.runtime.summaries import format_with_error
+from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.series.study import figures
+from hyperspy_stereo.series.study.statistics import NO_THICKNESS, UNSURE, Comparison
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.series.study.result import Study
+
+MAX_PAIRED_SPECIMENS = 4  # more are compared only with the first
+MAX_LISTED_FAILURES = 5
+SHEET_IMAGES, SHEET_DPI = 6, 130
+PLOT_CAPTION = (
+    "Each dot is one area. The error of a mean includes their scatter, the detection and the "
+    "thickness; most of the last two cancels in a ratio."
+)
+
+
+def list_omissions(images: pd.DataFrame) -> list[str]:
+    """Return which images have no density, and why."""
+    texts = []
+    failed = images.status[images.lines.isna()]
+    if len(failed):
+        causes = [f"{name}: {cause}" for name, cause in failed.head(MAX_LISTED_FAILURES).items()]
+        texts.append(
+            f"{len(failed)} of {len(images)} images have failed, and are left out; images() has "
+            f"all causes. {' '.join(causes)}"
+        )
+    if n_bare := (images.status == NO_THICKNESS).sum():
+        texts.append(
+            f"{n_bare} of {len(images)} images have no thickness, and so no density. Give it in "
+            'the notes, or as thickness="150 nm".'
+        )
+    return texts
+
+
+def list_doubts(images: pd.DataFrame) -> list[str]:
+    """Return all that a reader of a study must mind."""
+    texts = list_omissions(images)
+    if len(unsure := images.index[images.status == UNSURE]):
+        texts.append(f"Most lines are unsure in {', '.join(unsure)}. Check them in edit().")
+    if n_warned := (images.warnings != "").sum():
+        texts.append(f"The table of the images has warnings for {n_warned} of them.")
+    return texts
+
+
+def list_specimens(study: Study) -> list[tuple[str, str]]:
+    """Return the name of each specimen with its density in words."""
+    rows = []
+    for name, row in study.specimens().iterrows():
+        parts = [format_with_error(row.density, row.density_error, "m^-2")]
+        if np.isfinite(corrected := row.get("corrected_density", np.nan)):
+            text = format_with_error(corrected, row.corrected_density_error, "m^-2")
+            parts.append(f"with invisible lines {text}")
+        parts += [f"areas: {row.areas}", f"checked images: {row.checked} of {row.images}"]
+        rows.append((str(name), "; ".join(filter(None, [*parts, row.remark]))))
+    return rows
+
+
+def _compare_all(study: Study) -> list[Comparison]:
+    names = study._images.specimen.unique().tolist()
+    pairs = list(combinations(names, 2))
+    pairs = pairs if len(names) <= MAX_PAIRED_SPECIMENS else pairs[: len(names) - 1]
+    return [study.compare(later, earlier) for earlier, later in pairs]
+
+
+def list_ratios(study: Study) -> list[tuple[str, str]]:
+    """Return rows with the ratios of the specimens in words."""
+    return [("ratio", str(comparison)) for comparison in _compare_all(study)]
+
+
+def describe_methods(study: Study) -> str:
+    """See `Study.methods`."""
+    images = study._images[study._images.density.notna()]
+    if len(images) == 0:
+        return "No image has a density."
+    first = study._outcomes[images.index[0]]
+    assert not isinstance(first, str)
+    counts = study.specimens().areas
+    areas = ", ".join(f"{count} of {name}" for name, count in counts.items())
+    thinnest, thickest = (f"{each:.0f}" for each in images.thickness_nm.agg(["min", "max"]))
+    thickness = thinnest if thinnest == thickest else f"{thinnest} to {thickest}"
+    sentences = [
+        f"Dislocation densities were measured in {len(images)} images of {counts.sum()} areas "
+        f"({areas}), in foils that were {thickness} nm thick.",
+        *describe_detection(first),
+        f"{images.checked.sum()} of the {len(images)} images were checked by eye.",
+        "The density of an image is 4L/(πAt), with the projected length L, the valid area A and "
+        "the thickness t, if all line directions are equally frequent (Bailey and Hirsch, Phil. "
+        "Mag. 5, 1960, 485). L includes the length that crowding is expected to hide.",
+        f"Densities that include the lines with g·b = 0, and all ratios, hold {ASSUMPTION}."
+        if study._is_corrected
+        else "Lines with g·b = 0 are not included.",
+        "The images of one area were averaged, and the areas of a specimen were weighted by their "
+        "volumes. Its error (1σ) is that of the scatter between the areas, or of counting if that "
+        "is larger, with those of false and missed lines and of the thickness.",
+    ]
+    if len(counts) > 1:
+        sentences.append(
+            "Ratios have 95 % intervals by Welch's approximation for their logarithms. The "
+            "specimens are taken to share the error of the thickness, and most of that of the "
+            "detection."
+        )
+    if n_left_out := len(study._images) - len(images):
+        sentences.append(f"Images that gave no density were left out ({n_left_out}).")
+    return " ".join(sentences)
+
+
+def write_report(study: Study, path: str | Path) -> Path:
+    """See `Study.report`."""
+    path, _ = path_to_write(path, (".html",))
+    kinds.REPORT.check_target(path)
+    names = study._rank_images()
+    pages = [names[start : start + SHEET_IMAGES] for start in range(0, len(names), SHEET_IMAGES)]
+    sheets = [_render_sheet(study, page) for page in study._follow(pages, len(pages))]
+    plot = render("figure", png_address(figures.draw_png(study, 130)), PLOT_CAPTION)
+    shown = {
+        "Densities": _render_specimens(study)
+        + html_paragraphs(map(str, _compare_all(study)))
+        + html_paragraphs(list_doubts(study._images), "warning")
+        + plot,
+        "Methods": html_paragraphs([study.methods]),
+        "The most doubtful images": Markup().join(sheets[:1]),
+    }
+    images = study.images().reset_index()
+    warned = images[["image", "warnings"]][images.warnings != ""]
+    for column in ("density", "density_error"):
+        images[column] /= 1e13
+    images = images.drop(columns="warnings").assign(checked=images.checked.map({True: "yes"}))
+    folded = {
+        "All other images": Markup().join(sheets[1:]),
+        "Table of the images": table_html(images, "", "Densities are in 10¹³ m⁻²."),
+        "Warnings": html_table("", warned.values.tolist()) if len(warned) else "",
+    }
+    sources = [f"{len(images)} micrographs"]
+    return write_file(path, render("report", "Dislocation densities", "", sources, shown, folded))
+
+
+def _render_specimens(study: Study) -> Markup:
+    table = study.specimens()
+    for name in table.columns.intersection(["density", "corrected_density"]):
+        numbers = zip(table[name], table.pop(f"{name}_error"), strict=True)
+        table[name] = [format_with_error(*each, "m^-2") for each in numbers]
+    table = table.drop(columns=[name for name in ("left_out", "remark") if not table[name].any()])
+    table = table.rename(columns={"corrected_density": "with invisible lines"})
+    return table_html(table.reset_index(), "", "Errors are 1σ.")
+
+
+@plain_style
+def _render_sheet(study: Study, names: list[str]) -> Markup:
+    with io.BytesIO() as buffer:
+        figure = figures.plot_sheet(study, names, new_figure(1, 1))
+        figure.savefig(buffer, format="jpeg", dpi=SHEET_DPI, pil_kwargs={"quality": 88})
+        address = f"data:image/jpeg;base64,{b64encode(buffer.getvalue()).decode()}"
+    return render("figure", address, CAPTION)
+
+
+def save_study(study: Study, path: Path, overwrite: bool) -> Path:
+    """See `Study.save`."""
+    if path.is_dir() or not path.suffix:
+        return _write_for_imagej(study, path, overwrite)
+    if path.suffix.lower() in (".tif", ".tiff"):
+        raise ValueError('A study has a .tif for each image: give a folder, such as save("fiji").')
+    path, suffix = path_to_write(path, (".xlsx", ".zip"), overwrite)
+    if suffix == ".xlsx":
+        kinds.WORKBOOK.check_target(path)
+        return write_workbook(path, _list_sheets(study), kinds.PICTURE_MARK)
+    kinds.ROI_SET.check_target(path)
+    with TemporaryDirectory() as folder, replacing(path) as temporary:
+        _write_for_imagej(study, Path(folder), overwrite)
+        with zipfile.ZipFile(temporary, "w") as archive:
+            archive.comment = kinds.PICTURE_MARK.encode()
+            for file in sorted(Path(folder).iterdir()):
+                archive.write(file, file.name)
+    return path
+
+
+def _write_for_imagej(study: Study, folder: Path, overwrite: bool) -> Path:
+    folder.mkdir(parents=True, exist_ok=True)
+    names = study._rank_images()
+    for name in study._follow(names, len(names)):
+        result, stem = study[name], study._entries[name].stem
+        result.save(folder / f"{stem}.tif", overwrite)
+        rois = folder / f"{stem}.zip"
+        if rois.absolute() != study._measurer.find_corrections(study._entries[name], ".zip"):
+            result.save(rois, overwrite)
+    return folder
+
+
+def _list_sheets(study: Study) -> dict[str, pd.DataFrame]:
+    lines = []
+    for name, result in study._outcomes.items():
+        if not isinstance(result, str):
+            table = result.table().drop(columns="units")
+            table[["length", "x", "y"]] *= METRES[result.units] / METRES["nm"]
+            table.insert(0, "image", name)
+            lines.append(table.rename(columns={"length": "length_nm", "x": "x_nm", "y": "y_nm"}))
+    return {
+        "specimens": study.specimens().assign(density_units="m^-2").reset_index(),
+        "ratios": pd.DataFrame(map(vars, _compare_all(study))),
+        "areas": study.areas().reset_index(),
+        "images": study.images().reset_index(),
+        "lines": pd.concat(lines or [pd.DataFrame()]),
+    }

@@ -1,0 +1,149 @@
+"""Which images a study has, and what its notes say of each."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from natsort import natsorted
+
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.cells import plain_text
+from hyperspy_stereo.geometry.lengths import as_foil_thickness, as_length
+from hyperspy_stereo.lines.projected.foil import find_visible_fraction
+from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, list_files
+from hyperspy_stereo.series.reading.sheets.notes_columns import STUDY_COLUMNS
+from hyperspy_stereo.series.reading.sheets.notes_files import find_notes, is_folder, is_table
+from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
+
+MIN_RELATIVE_ERROR = 1e-3  # of a thickness; a smaller error was typed in another unit
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One image of a study.
+
+    Attributes
+    ----------
+    name : str
+        Its file relative to the others, which tables and figures print.
+    row : NotesRow
+        Its notes, with a file, a specimen, and the defaults of the study.
+    visible_fraction : float
+        Of the Burgers vectors, under its g; NaN without a crystal or g.
+    """
+
+    name: str
+    row: NotesRow
+    visible_fraction: float = np.nan
+
+    @property
+    def stem(self) -> str:
+        """The name of its files of corrections and for ImageJ, without their endings."""
+        return self.name.replace("/", "_").replace(".", "_")
+
+
+def list_entries(source: Any, thickness: Any, thickness_error: Any, crystal: Any) -> list[Entry]:
+    """Return the images of a folder or a table; the arguments stand in for empty cells."""
+    rows = _read_rows(source)
+    if not rows:
+        raise ValueError(f"{source} contains no image. These are read: {', '.join(SUFFIXES)}.")
+    rows = _spell_alike([replace(row, file=_find_image(row)) for row in rows])
+    rows = [_with_thickness(row, thickness, thickness_error) for row in rows]
+    entries = [Entry(name, row) for name, row in zip(_name_images(rows), rows, strict=True)]
+    for stem, count in Counter(entry.stem.casefold() for entry in entries).items():
+        if count > 1:
+            first, second, *_ = (each.row for each in entries if each.stem.casefold() == stem)
+            raise ValueError(f"{first.place} and {second.place} name the same image: keep one.")
+    if crystal is None:
+        return entries
+    if lacking := [row.place for row in rows if row.g is None]:
+        raise ValueError(f"With a crystal, each image needs its g in the notes: see {lacking[0]}.")
+    fractions = {g: find_visible_fraction(crystal, g) for g in {row.g for row in rows}}
+    return [replace(entry, visible_fraction=fractions[entry.row.g]) for entry in entries]
+
+
+def _read_rows(source: Any) -> list[NotesRow]:
+    if is_table(source):
+        return read_notes_table(source, known=STUDY_COLUMNS)
+    if not is_folder(source):
+        raise ValueError(f"{source!r} is neither a folder, nor a table of notes, nor a DataFrame.")
+    folder = Path(source).absolute()
+    if notes := find_notes(folder):
+        return read_notes_table(notes, folder, STUDY_COLUMNS)
+    subfolders = (each for each in folder.iterdir() if is_folder(each) and each.name[0] != ".")
+    files = [file for each in [folder, *natsorted(subfolders)] for file in list_files(each)]
+    images = (file for file in files if not kinds.OVERLAY_TIFF.is_in(file))
+    return [NotesRow(file.name, file) for file in images]
+
+
+def _find_image(row: NotesRow) -> Path:
+    """Return the file of a row, whose name may lack its ending, or be typed in another case."""
+    if row.file is None:
+        raise ValueError("The notes lack the column 'file', with the name of each image.")
+    if row.file.exists() or not row.file.parent.is_dir():
+        return row.file
+    typed = row.file.name.casefold()
+    for path in list_files(row.file.parent):
+        if typed in (path.name.casefold(), path.stem.casefold()):
+            return path
+    return row.file
+
+
+def _spell_alike(rows: list[NotesRow]) -> list[NotesRow]:
+    """Give each row a specimen, spelled as in its first row; without any, folders name them."""
+    if any(row.specimen for row in rows) and (bare := [r.place for r in rows if not r.specimen]):
+        raise ValueError(f"{bare[0]} names no specimen. Write it in every row.")
+    spellings: dict[str, str] = {}
+
+    def spell(text: str) -> str:
+        return spellings.setdefault(" ".join(plain_text(text).casefold().split()).rstrip("."), text)
+
+    return [
+        replace(
+            row,
+            specimen=spell(row.specimen or Path(row.file or "").parent.name),
+            area=row.area and spell(row.area),
+        )
+        for row in rows
+    ]
+
+
+def _with_thickness(row: NotesRow, thickness: Any, error: Any) -> NotesRow:
+    """Fill the empty cells of a row from arguments, which may be dicts by the specimen."""
+
+    def choose(value: Any) -> Any:
+        if not isinstance(value, Mapping):
+            return value
+        by_name = {str(name).casefold(): each for name, each in value.items()}
+        return by_name.get(str(row.specimen).casefold())
+
+    thickness = choose(thickness) if row.thickness is None else row.thickness
+    error = choose(error) if row.thickness_error is None else row.thickness_error
+    if hasattr(thickness, "extinction_distance"):  # as `fit_thickness` returns it
+        thickness, error = thickness.thickness, error or thickness.error
+    if thickness is None or isinstance(thickness, Path):
+        error = as_length(error or 0.0, "The error of the thickness", "nm")
+        return replace(row, thickness=thickness, thickness_error=error)
+    thickness, error = as_foil_thickness(thickness, error or 0.0, "nm")
+    if 0 < error < MIN_RELATIVE_ERROR * thickness:
+        raise ValueError(
+            f"{row.place} has a thickness of {thickness:g} nm with an error of {error:g} nm. "
+            "Write the unit of the error in its heading or in its cell."
+        )
+    return replace(row, thickness=thickness, thickness_error=error)
+
+
+def _name_images(rows: list[NotesRow]) -> list[str]:
+    """Return the names of the files, after those of their folders where two are equal."""
+    files = [Path(row.file or "").absolute() for row in rows]
+    counts = Counter(file.name.casefold() for file in set(files))
+    names = []
+    for file, row in zip(files, rows, strict=True):
+        name = file.name if counts[file.name.casefold()] == 1 else f"{file.parent.name}/{file.name}"
+        names.append(" ".join(map(str, filter(None, [name, row.detector, row.frame]))))
+    return names

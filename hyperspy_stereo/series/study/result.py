@@ -1,0 +1,205 @@
+"""The result of `measure_study`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pandas as pd
+from tqdm.auto import tqdm
+
+from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.markup import html_card
+from hyperspy_stereo.runtime.progress import DELAY_SECONDS, shows_progress
+from hyperspy_stereo.runtime.summaries import printable
+from hyperspy_stereo.runtime.warning_classes import RecordedWarning
+from hyperspy_stereo.series.study import documents, figures, statistics
+from hyperspy_stereo.series.study.images import Measurer, Outcome, apply_notes, list_thickness
+from hyperspy_stereo.series.study.notes import Entry
+from hyperspy_stereo.series.study.statistics import Comparison
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
+    from hyperspy_stereo.widgets.single_image.study_editor import StudyEditor
+
+
+class Study:
+    """The dislocation densities of several specimens, in m⁻². Made by ``measure_study()``.
+
+    ``study["a.dm4"]`` gives the lines of one image, with their figure and their files.
+    """
+
+    def __init__(
+        self, entries: Sequence[Entry], measurer: Measurer, show_progressbar: bool | None
+    ) -> None:
+        self._entries = {entry.name: entry for entry in entries}
+        self._measurer, self._show_progressbar = measurer, show_progressbar
+        self._measure()
+
+    def _measure(self) -> None:
+        entries = list(self._entries.values())
+        self._outcomes: dict[str, Outcome] = self._measurer.measure_all(entries, self._follow)
+        self._images = statistics.tabulate_images(entries, self._outcomes)
+        for text in documents.list_omissions(self._images):
+            report_doubt(text, RecordedWarning)
+
+    def _follow(self, items: Iterable[Any], total: int | None = None) -> Iterator[Any]:
+        is_silent = total == 0 or not shows_progress(self._show_progressbar)
+        yield from tqdm(items, "Images", total, delay=DELAY_SECONDS, disable=is_silent)
+
+    def __getitem__(self, name: str) -> ProjectedLines:
+        if name not in self._entries:
+            raise KeyError(f"No image is called {name!r}: see the index of images().")
+        if isinstance(cause := self._outcomes[name], str):
+            raise ValueError(f"{name} has failed: {cause}")
+        return self._measurer.measure(self._entries[name])
+
+    def images(self) -> pd.DataFrame:
+        """Return a row for each image; `status` says why one has failed, or is unsure."""
+        table = self._images.drop(columns=["doubt", "volume", *statistics.ERRORS])
+        return table if self._is_corrected else table.drop(columns="visible_fraction")
+
+    def areas(self) -> pd.DataFrame:
+        """Return the `density` of each area, which is the mean of its `images`."""
+        return statistics.tabulate_areas(self._images)[["density", "images"]]
+
+    def specimens(self) -> pd.DataFrame:
+        """Return a row for each specimen.
+
+        `density` is the mean of its `areas`, weighted by their volumes. `density_error` is 1-sigma
+        by the scatter between them, or by counting if that is more, by the detection, and by the
+        thickness. With a crystal, `corrected_density` includes the invisible lines, if all vectors
+        of a kind are equally frequent. `remark` says why a number is missing.
+        """
+        areas = {"density": statistics.tabulate_areas(self._images)}
+        if self._is_corrected:
+            areas["corrected_density"] = statistics.tabulate_areas(self._images, corrected=True)
+        rows = []
+        for name, images in self._images.groupby("specimen", sort=False):
+            row: dict[str, Any] = {"specimen": name}
+            for column, table in areas.items():
+                mean, remark = statistics.average_specimen(table, str(name))
+                row |= {column: mean.density, f"{column}_error": mean.error}
+            used = images[images.density.notna()]
+            row |= {"areas": used.area.nunique(), "images": len(used)}
+            row |= {"checked": used.checked.sum(), "left_out": len(images) - len(used)}
+            rows.append(row | {"remark": remark})
+        return pd.DataFrame(rows).set_index("specimen")
+
+    @property
+    def _is_corrected(self) -> bool:
+        fractions = self._images.visible_fraction[self._images.density.notna()]
+        return bool(len(fractions) and fractions.notna().all())
+
+    def compare(
+        self, specimen: str, reference: str, *, common_thickness_error: bool = True
+    ) -> Comparison:
+        """Return the density of a specimen over that of a reference, with its 95 % interval.
+
+        With a crystal, it is the ratio of the densities that include the invisible lines. An
+        interval needs two areas of each specimen.
+
+        Parameters
+        ----------
+        specimen, reference : str
+            Their names in the notes.
+        common_thickness_error : bool
+            Whether the errors of the thickness are those of one method, and so cancel. Give False
+            if each specimen has a single measurement of its own.
+        """
+        known = {str(name).casefold(): str(name) for name in self._images.specimen}
+        names = [known.get(str(each).strip().casefold(), "") for each in (specimen, reference)]
+        if "" in names or names[0] == names[1]:
+            raise ValueError(f"Give two of the specimens {', '.join(known.values())}.")
+        areas = statistics.tabulate_areas(self._images, self._is_corrected)
+        ratio = statistics.compare_specimens(areas, names, common_thickness_error)
+        families = [self._list_families(name) for name in names]
+        if not self._is_corrected and families[0] != families[1]:
+            remark = "it is that of the lines which different reflections show: give the crystal"
+            ratio = replace(ratio, remark="; ".join(filter(None, [ratio.remark, remark])))
+        return ratio
+
+    def _list_families(self, specimen: str) -> set[tuple[int, ...]]:
+        rows = (entry.row for entry in self._entries.values() if entry.row.specimen == specimen)
+        return {tuple(sorted(map(abs, row.g or ()))) for row in rows}
+
+    @property
+    def methods(self) -> str:
+        """How the study was made, in one paragraph for a paper."""
+        return documents.describe_methods(self)
+
+    def plot(self, ax: Axes | None = None) -> Axes:
+        """Draw a dot for each area, beside the mean of its specimen with its 1-sigma."""
+        return figures.plot_specimens(self, ax)
+
+    def plot_images(self, count: int = 12) -> Figure:
+        """Draw the counted lines on some images, the most doubtful of the unchecked ones first."""
+        return figures.plot_sheet(self, self._rank_images()[:count])
+
+    def _rank_images(self) -> list[str]:
+        measured = self._images[self._images.lines.notna()]
+        return measured.sort_values(["checked", "doubt"], ascending=[True, False]).index.tolist()
+
+    def edit(self, folder: str | Path) -> StudyEditor:
+        """Step through the images in one editor, the most doubtful first.
+
+        Each correction is saved in the `folder`, and changes this study at once. So do the
+        corrections that the folder has already.
+        """
+        from hyperspy_stereo.widgets.single_image.study_editor import StudyEditor
+
+        Path(folder).mkdir(parents=True, exist_ok=True)
+        self._measurer = replace(self._measurer, corrections=Path(folder).absolute())
+        self._measure()
+        names = [
+            name
+            for name in self._rank_images()
+            if not self._measurer.find_corrections(self._entries[name], ".zip")
+        ]
+        if not names:
+            raise ValueError("No image is left to edit: all have failed, or have ROIs of ImageJ.")
+        return StudyEditor(self, names)
+
+    def _open_editor(self, name: str) -> Any:
+        entry, folder = self._entries[name], self._measurer.corrections
+        assert folder is not None
+        thickness, error = list_thickness(entry)
+        maps = self._measurer.detect(entry)
+        return maps.edit(folder / f"{entry.stem}.json", thickness=thickness, thickness_error=error)
+
+    def _update(self, name: str, lines: ProjectedLines, is_final: bool) -> str:
+        """Take the corrected lines of an image, and return the density of its specimen in words."""
+        entry, earlier = self._entries[name], self._outcomes[name]
+        assert not isinstance(earlier, str)
+        lines.provenance["Stereo"]["fingerprint"] = earlier.provenance["Stereo"]["fingerprint"]
+        if is_final and lines.is_checked:
+            self._measurer.keep(entry, lines)
+        self._outcomes[name] = replace(apply_notes(lines, entry), picture=None)
+        self._images = statistics.tabulate_images(list(self._entries.values()), self._outcomes)
+        specimen = str(entry.row.specimen)
+        return f"{specimen}: {dict(documents.list_specimens(self))[specimen]}"
+
+    def report(self, path: str | Path) -> Path:
+        """Write one ``.html`` file with the densities, the ratios, the methods and all overlays."""
+        return documents.write_report(self, path)
+
+    def save(self, path: str | Path, overwrite: bool = True) -> Path:
+        """Write an ``.xlsx`` workbook of specimens, images and lines; or the files for ImageJ.
+
+        A folder or a ``.zip`` gets a calibrated ``.tif`` and a ``.zip`` of ROIs for each image.
+        Give the folder as `corrections` to read back the ROIs that were changed.
+        """
+        return documents.save_study(self, Path(path), overwrite)
+
+    def _repr_html_(self) -> str:
+        rows = [*documents.list_specimens(self), *documents.list_ratios(self)]
+        return html_card("Study", rows, figures.draw_png(self), documents.list_doubts(self._images))
+
+    def __repr__(self) -> str:
+        rows = "".join(f"\n  {name}: {text}" for name, text in documents.list_specimens(self))
+        return printable(f"<Study of {len(self._entries)} images{rows}>")

@@ -1,0 +1,1 @@
+"""The thickness of a foil, from the fringes of a convergent-beam pattern."""
