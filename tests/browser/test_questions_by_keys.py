@@ -68,7 +68,7 @@ def test_points_are_asked_for_first_and_then_keys_answer(page, pictures):
 
 def test_no_key_reaches_the_notebook_and_undo_asks_again(page):
     n_cells = page.ask("book.content.widgets.length")
-    page.click(on_screen(page, IMAGE, (0.02, 0.02)))
+    page.click(on_screen(page, "document.querySelector('.stereo-large svg')"))
     type_key(page, "z")
     wait_for_text(page, "Undone: Marked line A as visible")
     wait_for_text(page, "Is line A visible")

@@ -8,6 +8,7 @@ import pandas as pd
 
 LEADING = (
     "line",
+    "label",
     "name",
     "length",
     "diameter",
@@ -67,8 +68,8 @@ def as_table(table: pd.DataFrame, units: str) -> pd.DataFrame:
 
 
 def _as_html(table: pd.DataFrame, has_index: bool) -> str:
-    if "line" in table and not table.line.equals(table.index.to_series()):
-        has_index = False  # after a deletion, the index is not the number that figures print
+    if "label" in table:  # after a deletion, the index is not the number that figures print
+        table, has_index = table.drop(columns="label"), False
     html = table.to_html(
         index=has_index,
         na_rep="",

@@ -129,3 +129,5 @@ def number_rows(table: pd.DataFrame, network: LineSet) -> None:
     table["line"] = labels_of(network)
     if any(names := names_of(network)):
         table.insert(1, "name", names)
+    if (table.line != table.index).any():  # it tells that the index is no longer that number
+        table.insert(1, "label", table.line)

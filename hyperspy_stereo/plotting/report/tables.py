@@ -30,6 +30,7 @@ def table_html(table: Any, units: str, note: str = "") -> str:
     if in_scan:  # as in all figures, and not in the rotated views
         order = dict.fromkeys(in_scan.get(name, name) for name in table)
         table = table.drop(columns=list(in_scan.values())).rename(columns=in_scan)[list(order)]
+    table = table.drop(columns="label", errors="ignore")
     if "line" in table and "name" not in table:
         table = table.sort_values("line", kind="stable")
     shown = table.head(MAX_ROWS).rename(

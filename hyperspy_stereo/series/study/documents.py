@@ -160,7 +160,7 @@ def write_report(study: Study, path: str | Path) -> Path:
     return write_file(path, render("report", "Dislocation densities", "", sources, shown, folded))
 
 
-def _render_specimens(study: Study) -> Markup:
+def _render_specimens(study: Study) -> str:
     table = study.specimens()
     for name in table.columns.intersection(["density", "corrected_density"]):
         numbers = zip(table[name], table.pop(f"{name}_error"), strict=True)
