@@ -28,7 +28,7 @@ REFLECTIONS = [
     ],
 ]
 ORDERS = np.arange(-4, 5)
-N_PATTERNS, FIRST_SEED = 64, 7_615_000  # the limits of the fit were chosen on 7,600,000 onwards
+N_PATTERNS, FIRST_SEED = 128, 7_618_000  # the limits of the fit were chosen on lower seeds
 MEASURED_NM = {"jove1_26.png": 233, "jove1_27.png": 122}
 TOLERANCE = 0.04
 

@@ -16,9 +16,10 @@ from hyperspy_stereo.series.thickness.discs import Profiles
 
 THICKNESS_LIMITS_NM = (15.0, 900.0)
 MIN_PERIOD_PX = 2.0  # of the fringes that are sought
-MIN_SURE_PERIOD_PX = 3.5  # the camera blurs closer fringes, and with them their order
+MIN_SURE_PERIOD_PX = 4.0  # the camera blurs closer fringes, and with them their order
 # Further beams shorten the extinction distance, by up to a fifth for the lowest orders.
 USUAL_XI_FACTOR, XI_SIGMA = 0.95, 0.12
+MIN_XI_FACTOR = 0.78  # a shorter one stands in for a lower order of the fringes
 XI_FACTORS = np.linspace(0.7, 1.3, 9)
 SEPARATION_SIGMA = 0.03  # relative, between that of the discs and that of their fringes
 N_BRAGG_POSITIONS = 61
@@ -154,8 +155,8 @@ def fit_fringes(profiles: Profiles, xi: float, s_between_discs: float) -> Fringe
         for fit in fits
         if abs(fit.x[0] / t - 1) > MIN_RIVAL_DIFFERENCE and 2 * (fit.cost - fits[0].cost) < MIN_LEAD
     ]
-    has_both_sides = seen.min() < 0 < seen.max()
-    if rivals or not has_both_sides or orders[0] + orders[2] - 2 * orders[1] < MIN_FRINGES:
+    n_fringes = orders[0] + orders[2] - 2 * orders[1] if seen.min() < 0 < seen.max() else 0
+    if rivals or n_fringes < MIN_FRINGES or fitted_xi < MIN_XI_FACTOR * xi:
         either = f" Both {t:.0f} and {rivals[0]:.0f} nm fit them." if rivals else ""
         raise ValueError(
             f"The pattern does not decide the order of its fringes.{either} Record more fringes, "
