@@ -79,6 +79,16 @@ def test_without_a_thickness_there_is_no_density(measure, folder):
         study = measure(folder, thickness={"rolled": "100 nm"})
     assert study.specimens().density.isna().tolist() == [True, False]
     assert np.isnan(study.compare("rolled", "annealed").ratio)
+    assert study.images().index[0] == "annealed/a0.hspy"
+
+
+@pytest.mark.filterwarnings("ignore:6 of 6 images")
+@pytest.mark.parametrize("change", [{"thickness": None}, {"file": [f"{n}.tif" for n in range(6)]}])
+def test_a_study_without_any_density_says_so(measure, notes, tmp_path, change):
+    study = measure(notes.assign(**change))
+    assert "no image has a density" in study._repr_html_()
+    assert "6 of 6 images have" in study.report(tmp_path / "study.html").read_text("utf-8")
+    assert pd.read_excel(study.save(tmp_path / "study.xlsx")).density.isna().all()
 
 
 def test_a_ratio_allows_for_the_lines_that_each_reflection_hides(measure, notes):

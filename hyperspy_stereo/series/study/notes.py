@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -30,7 +31,7 @@ class Entry:
     Attributes
     ----------
     name : str
-        Its file relative to the others, which tables and figures print.
+        The path of its file from the folder or the notes, which tables and figures print.
     row : NotesRow
         Its notes, with a file, a specimen, and the defaults of the study.
     visible_fraction : float
@@ -54,7 +55,7 @@ def list_entries(source: Any, thickness: Any, thickness_error: Any, crystal: Any
         raise ValueError(f"{source} contains no image. These are read: {', '.join(SUFFIXES)}.")
     rows = _spell_alike([replace(row, file=_find_image(row)) for row in rows])
     rows = [_with_thickness(row, thickness, thickness_error) for row in rows]
-    entries = [Entry(name, row) for name, row in zip(_name_images(rows), rows, strict=True)]
+    entries = [Entry(name, row) for name, row in zip(_name_images(rows, source), rows, strict=True)]
     for stem, count in Counter(entry.stem.casefold() for entry in entries).items():
         if count > 1:
             first, second, *_ = (each.row for each in entries if each.stem.casefold() == stem)
@@ -138,12 +139,19 @@ def _with_thickness(row: NotesRow, thickness: Any, error: Any) -> NotesRow:
     return replace(row, thickness=thickness, thickness_error=error)
 
 
-def _name_images(rows: list[NotesRow]) -> list[str]:
-    """Return the names of the files, after those of their folders where two are equal."""
+def _name_images(rows: list[NotesRow], source: Any) -> list[str]:
+    """Return the paths from the folder or the table, which further images do not change.
+
+    Other files have their names, after those of their folders where two are equal.
+    """
+    root = Path(source).absolute() if isinstance(source, str | os.PathLike) else None
+    root = root and (root if root.is_dir() else root.parent)
     files = [Path(row.file or "").absolute() for row in rows]
     counts = Counter(file.name.casefold() for file in set(files))
     names = []
     for file, row in zip(files, rows, strict=True):
         name = file.name if counts[file.name.casefold()] == 1 else f"{file.parent.name}/{file.name}"
+        if root and file.is_relative_to(root):
+            name = file.relative_to(root).as_posix()
         names.append(" ".join(map(str, filter(None, [name, row.detector, row.frame]))))
     return names

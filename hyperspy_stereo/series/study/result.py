@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -172,13 +173,15 @@ class Study:
         maps = self._measurer.detect(entry)
         return maps.edit(folder / f"{entry.stem}.json", thickness=thickness, thickness_error=error)
 
-    def _update(self, name: str, lines: ProjectedLines, is_final: bool) -> str:
+    def _update(self, name: str, editor: Any, is_final: bool) -> str:
         """Take the corrected lines of an image, and return the density of its specimen in words."""
-        entry, earlier = self._entries[name], self._outcomes[name]
+        entry, earlier, lines = self._entries[name], self._outcomes[name], editor.lines
         assert not isinstance(earlier, str)
         lines.provenance["Stereo"]["fingerprint"] = earlier.provenance["Stereo"]["fingerprint"]
         if is_final and lines.is_checked:
-            self._measurer.keep(entry, lines)
+            with suppress(ValueError):  # another editor has gone on, so these lines are outdated
+                editor._file.check_unchanged()
+                self._measurer.keep(entry, lines)
         self._outcomes[name] = replace(apply_notes(lines, entry), picture=None)
         self._images = statistics.tabulate_images(list(self._entries.values()), self._outcomes)
         specimen = str(entry.row.specimen)

@@ -38,7 +38,7 @@ class StudyEditor(LastingPanel):
 
     def _open(self, name: str) -> None:
         if self.editor is not None:
-            self._study._update(self.name, self.editor.lines, is_final=True)
+            self._study._update(self.name, self.editor, is_final=True)
         self._density.value = "Opening …"
         with collect_doubts():  # the study has them
             self.name, self.editor = name, self._study._open_editor(name)
@@ -48,7 +48,7 @@ class StudyEditor(LastingPanel):
             self._assemble()
 
     def _follow(self) -> None:
-        text = self._study._update(self.name, self.editor.lines, is_final=False)
+        text = self._study._update(self.name, self.editor, is_final=False)
         place = self._names.index(self.name) + 1
         self._density.value = f"Image {place} of {len(self._names)}. {escape(text)}"
 
