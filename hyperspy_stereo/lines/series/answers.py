@@ -10,6 +10,7 @@ from scipy.spatial.distance import cdist
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import LOOPS, line_roles
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import (
     MAX_INDEX_ERROR,
     unsigned_label,
@@ -34,6 +35,7 @@ MIN_SET_PROBABILITY = 0.95
 MIN_DEPTHLESS_SET_PROBABILITY = 0.9  # extinctions alone are less sure of themselves
 MIN_CLASS_PROBABILITY = 0.75
 RELIABILITY = 0.96  # of a set or a class that has no rival
+SET_RELIABILITY_OF_SCANS = 0.95  # their sets are right no more often than their best vectors
 TIE_RATIO = 0.5  # a set includes all vectors that are so probable against its last one
 SAME_LENGTH = 1e-4  # relative, of the vectors of one class
 HEXAGONAL_CLASSES = {(1, 0, 0): "<a>", (0, 0, 1): "<c>", (1, 0, 1): "<c+a>"}
@@ -90,6 +92,7 @@ def list_answers(network: LineSet) -> list[Answer]:
     has_extinction = is_extinct @ is_hidden.T
     is_depthless = find_depthless_lines(network)
     roles = line_roles(network)
+    set_reliability = SET_RELIABILITY_OF_SCANS if kind_of(network).has_views else RELIABILITY
 
     for line in np.flatnonzero(probability.any(axis=1) | is_given.any(axis=1)):
         chosen = np.flatnonzero(is_given[line])
@@ -105,7 +108,7 @@ def list_answers(network: LineSet) -> list[Answer]:
         else:
             wanted = MIN_DEPTHLESS_SET_PROBABILITY if is_depthless[line] else MIN_SET_PROBABILITY
             chosen = _choose_set(relative, wanted, is_allowed[line])
-            of_set = RELIABILITY * relative[chosen].sum()
+            of_set = set_reliability * relative[chosen].sum()
             in_class = of_class.argmax()
 
         basis = BY_BOTH if has_extinction[line, chosen[0]] else BY_CONTRAST
