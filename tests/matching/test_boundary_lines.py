@@ -21,14 +21,15 @@ def polyline(*corners):
     return np.column_stack([*(np.interp(steps, arc, values) for values in corners.T), 0 * steps])
 
 
-def kept_points(points, incidence):
+def kept_points(points, incidence, boundary=0.0):
     network = DislocationNetwork(
         points, np.zeros(len(points), int), incidence=incidence, image_shape=(SIDE, SIDE)
     )
     mask = np.zeros((SIDE, SIDE), bool)
     mask[tuple(points[:, 1::-1].round().astype(int).T)] = True
     lines = np.stack([ndimage.binary_dilation(mask, iterations=2)] * len(incidence)) * 1.0
-    views = DetectedViews(lines, None, network.view_geometry, 0.5, 0.25, True, boundary=0 * lines)
+    boundary = np.broadcast_to(boundary, lines.shape)
+    views = DetectedViews(lines, None, network.view_geometry, 0.5, 0.25, True, boundary=boundary)
     return without_boundaries(network, views).points
 
 
@@ -51,6 +52,12 @@ def test_a_dislocation_that_ends_on_a_boundary_stays():
 def test_lines_whose_depth_can_be_measured_stay(corners, incidence):
     points = polyline(*corners)
     assert len(kept_points(points, incidence)) == len(points)
+
+
+def test_a_boundary_goes_if_the_detector_has_recognised_only_its_ends():
+    ends = np.zeros((SIDE, SIDE))
+    ends[98:103, :80] = ends[98:103, 300:] = 1
+    assert len(kept_points(polyline((80, 100), (300, 100)), ALONG_X, ends)) == 0
 
 
 def test_a_row_that_a_tangle_fills_by_chance_is_no_line():

@@ -15,6 +15,7 @@ from hyperspy_stereo.lines.selection import selected_part
 
 # Fraction of a boundary's length along which lines must run. Less is a pile-up in front of it.
 MIN_COVERED = 0.68
+MIN_BOUNDARY_PROBABILITY = 0.5
 VOTING_POINTS = 31  # a line that touches a boundary for less than half of these stays whole
 MIN_REMAINDER_PX = 25.0  # what is left of a line that was mostly a boundary
 # Parallax across the main one, relative to it, from which lines of any direction have a depth.
@@ -34,6 +35,9 @@ def without_boundaries(network: AnyLines, views: DetectedViews) -> AnyLines:
     xy = views.seen.project(points, views.seen.incidence[middle].mean(axis=0))
     direction = np.concatenate([tangents(xy[line]) for line in lines])
     in_band = _along_the_parallax(views, masks, xy, direction)
+    # The detector may have recognised a boundary only at its ends.
+    with_ends = masks | (views.boundary[middle] > MIN_BOUNDARY_PROBABILITY)
+    in_band |= _along_the_parallax(views, with_ends, xy, direction)
     for band in find_boundary_bands(views.boundary[middle].max(axis=0), masks.any(axis=0)):
         along = band.contains(xy, direction)
         if band.fraction_covered(xy[along]) >= MIN_COVERED:
