@@ -68,8 +68,8 @@ def score_ratios(folder: Path) -> None:
             files = [folder / f"{seed}.hspy" for seed in chosen]
             notes = pd.DataFrame({"file": files, "specimen": np.repeat(["a", "b"], N_AREAS)})
             study = measure_study(notes, thickness=THICKNESS_NM, cache=folder / "cache")
-            found = study.compare("a", "b")
-            outcomes.append(np.array([found.ratio, found.low, found.high]))
+            estimate = study.compare("a", "b")
+            outcomes.append(np.array([estimate.ratio, estimate.low, estimate.high]))
             outcomes[-1] /= lengths[first] / lengths[second]
         ratio, low, high = np.transpose(outcomes)
         covered = np.mean((low < 1) & (high > 1))

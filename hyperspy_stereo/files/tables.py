@@ -38,6 +38,7 @@ def write_csv(path: Path, table: pd.DataFrame) -> Path:
 def write_workbook(path: Path, sheets: Mapping[str, pd.DataFrame], creator: str = "") -> Path:
     """Write tables as the sheets of an ``.xlsx`` file, in which all text stays text."""
     import pandas as pd
+    from openpyxl.cell.cell import TYPE_ERROR, TYPE_FORMULA, TYPE_STRING
 
     with replacing(path) as temporary, pd.ExcelWriter(temporary, "openpyxl") as writer:
         writer.book.properties.creator = creator
@@ -47,8 +48,9 @@ def write_workbook(path: Path, sheets: Mapping[str, pd.DataFrame], creator: str 
                 width = max(len(str(column[0].value)) + 2, MIN_COLUMN_CHARACTERS)
                 writer.sheets[title].column_dimensions[column[0].column_letter].width = width
                 for cell in column:
-                    if cell.data_type in "fe":  # openpyxl takes text for formulas and errors
-                        cell.data_type = "s"
+                    # openpyxl takes text such as "=1" or "#N/A" for a formula or an error.
+                    if cell.data_type in (TYPE_FORMULA, TYPE_ERROR):
+                        cell.data_type = TYPE_STRING
     return path
 
 

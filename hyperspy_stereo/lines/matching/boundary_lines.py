@@ -37,7 +37,8 @@ def without_boundaries(network: AnyLines, views: DetectedViews) -> AnyLines:
     in_band = _along_the_parallax(views, masks, xy, direction)
     # The detector may have recognised a boundary only at its ends.
     with_ends = masks | (views.boundary[middle] > MIN_BOUNDARY_PROBABILITY)
-    in_band |= _along_the_parallax(views, with_ends, xy, direction)
+    if not np.array_equal(with_ends, masks):
+        in_band |= _along_the_parallax(views, with_ends, xy, direction)
     for band in find_boundary_bands(views.boundary[middle].max(axis=0), masks.any(axis=0)):
         along = band.contains(xy, direction)
         if band.fraction_covered(xy[along]) >= MIN_COVERED:

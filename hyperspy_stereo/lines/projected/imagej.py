@@ -17,6 +17,7 @@ from hyperspy_stereo.files.paths import path_to_read, whole_file
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.geometry.polygon import fill_polygon
 from hyperspy_stereo.geometry.polyline import arc_length, runs
+from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.projected.length_errors import assess_lines
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.neural.tiles import unbinned
@@ -167,8 +168,7 @@ def _clip(line: np.ndarray, is_valid: np.ndarray) -> list[np.ndarray]:
     along = arc_length(line)
     samples = np.union1d(along, np.arange(0, along[-1]))
     points = np.column_stack([np.interp(samples, along, values) for values in line.T])
-    columns, rows = np.rint(points).astype(int).clip(0, np.array(is_valid.shape[::-1]) - 1).T
-    inside = np.flatnonzero(is_valid[rows, columns])
+    inside = np.flatnonzero(nearest_values(is_valid, points))
     parts = runs(inside, np.zeros(len(points))) if len(inside) else []
     return [points[part] for part in parts if len(part) > 1]
 

@@ -138,7 +138,7 @@ def write_report(study: Study, path: str | Path) -> Path:
     pages = [names[start : start + SHEET_IMAGES] for start in range(0, len(names), SHEET_IMAGES)]
     sheets = [_render_sheet(study, page) for page in study._follow(pages, len(pages))]
     plot = render("figure", png_address(figures.draw_png(study, 130)), PLOT_CAPTION)
-    shown = {
+    open_sections = {
         "Densities": _render_specimens(study)
         + html_paragraphs(map(str, _compare_all(study)))
         + html_paragraphs(list_doubts(study._images), "warning")
@@ -157,7 +157,8 @@ def write_report(study: Study, path: str | Path) -> Path:
         "Warnings": html_table("", warned.values.tolist()) if len(warned) else "",
     }
     sources = [f"{len(images)} micrographs"]
-    return write_file(path, render("report", "Dislocation densities", "", sources, shown, folded))
+    page = render("report", "Dislocation densities", "", sources, open_sections, folded)
+    return write_file(path, page)
 
 
 def _render_specimens(study: Study) -> str:

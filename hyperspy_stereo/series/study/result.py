@@ -113,10 +113,10 @@ class Study:
             Whether the errors of the thickness are those of one method, and so cancel. Give False
             if each specimen has a single measurement of its own.
         """
-        known = {str(name).casefold(): str(name) for name in self._images.specimen}
-        names = [known.get(str(each).strip().casefold(), "") for each in (specimen, reference)]
+        specimens = {str(name).casefold(): str(name) for name in self._images.specimen}
+        names = [specimens.get(str(each).strip().casefold(), "") for each in (specimen, reference)]
         if "" in names or names[0] == names[1]:
-            raise ValueError(f"Give two of the specimens {', '.join(known.values())}.")
+            raise ValueError(f"Give two of the specimens {', '.join(specimens.values())}.")
         areas = statistics.tabulate_areas(self._images, self._is_corrected)
         ratio = statistics.compare_specimens(areas, names, common_thickness_error)
         families = [self._list_families(name) for name in names]

@@ -97,18 +97,18 @@ def _describe(result: ProjectedLines) -> dict[str, object]:
 def _name_areas(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -> list[str]:
     """Return the area of each image: that of its notes, of the same picture, or its own name."""
     areas: list[str] = []
-    seen: list[tuple[str | None, str, str]] = []
+    earlier_images: list[tuple[str | None, str, str]] = []
     for entry in entries:
         result, area = outcomes[entry.name], entry.row.area or entry.name
         if not isinstance(result, str):
-            own = result.provenance["Stereo"]["fingerprint"]
+            fingerprint = result.provenance["Stereo"]["fingerprint"]
             copies = (
                 name
-                for specimen, other, name in seen
-                if specimen == entry.row.specimen and is_same_image(own, other)
+                for specimen, other, name in earlier_images
+                if specimen == entry.row.specimen and is_same_image(fingerprint, other)
             )
             area = next(copies, area)
-            seen.append((entry.row.specimen, own, area))
+            earlier_images.append((entry.row.specimen, fingerprint, area))
         areas.append(area)
     return areas
 
@@ -128,15 +128,15 @@ def tabulate_areas(images: pd.DataFrame, corrected: bool = False) -> pd.DataFram
 
 def average_specimen(areas: pd.DataFrame, name: str) -> tuple[Mean, str]:
     """Return the mean of the areas of one specimen, and what keeps it from being compared."""
-    own = areas[areas.index.get_level_values("specimen") == name]
-    if len(own) == 0:
+    specimen_areas = areas[areas.index.get_level_values("specimen") == name]
+    if len(specimen_areas) == 0:
         return Mean(), "no image has a density"
-    if np.allclose(own.unsure, 1):
+    if np.allclose(specimen_areas.unsure, 1):
         return Mean(), "all its images are unsure: check them in edit()"
-    mean = average_areas(own)
+    mean = average_areas(specimen_areas)
     if mean.density == 0:
         return mean, "it has no lines; twice the error is its upper limit"
-    return mean, "one area does not show how much areas differ" if len(own) == 1 else ""
+    return mean, "one area does not show how much areas differ" if len(specimen_areas) == 1 else ""
 
 
 def compare_specimens(areas: pd.DataFrame, names: Sequence[str], is_common: bool) -> Comparison:

@@ -18,7 +18,7 @@ THICKNESS_LIMITS_NM = (15.0, 900.0)
 MIN_PERIOD_PX = 2.0  # of the fringes that are sought
 MIN_SURE_PERIOD_PX = 4.0  # the camera blurs closer fringes, and with them their order
 # Further beams shorten the extinction distance, by up to a fifth for the lowest orders.
-USUAL_XI_FACTOR, XI_SIGMA = 0.95, 0.12
+XI_PRIOR_FACTOR, XI_SIGMA = 0.95, 0.12
 MIN_XI_FACTOR = 0.78  # a shorter one stands in for a lower order of the fringes
 XI_FACTORS = np.linspace(0.7, 1.3, 9)
 SEPARATION_SIGMA = 0.03  # relative, between that of the discs and that of their fringes
@@ -70,14 +70,14 @@ class _Problem:
         weights, envelope, basis = self.split(disc, s, xi)
         wave = np.cos(2 * np.pi * t * np.hypot(s, 1 / xi)) * (-1 if disc else 1)
         waves = _remove(basis, (weights * wave * envelope ** np.array([[0.5], [1], [2]])).T)
-        rest = _remove(basis, weights * np.nan_to_num(self.profiles.intensities[disc]))
-        return rest - waves @ optimize.nnls(waves, rest)[0], rest, weights
+        detrended = _remove(basis, weights * np.nan_to_num(self.profiles.intensities[disc]))
+        return detrended - waves @ optimize.nnls(waves, detrended)[0], detrended, weights
 
     def residuals(self, parameters: np.ndarray, noise: float) -> np.ndarray:
         t, xi, *bragg = parameters
         s = self.deviation(np.array(bragg))
         of_discs = [self.fit_disc(disc, s[disc], t, xi)[0] / noise for disc in (0, 1)]
-        of_xi = np.log(xi / (USUAL_XI_FACTOR * self.xi)) / XI_SIGMA
+        of_xi = np.log(xi / (XI_PRIOR_FACTOR * self.xi)) / XI_SIGMA
         of_separation = (bragg[1] - bragg[0]) / self.profiles.separation / SEPARATION_SIGMA
         return np.concatenate([*of_discs, [of_xi, of_separation]])
 
@@ -95,10 +95,11 @@ class _Problem:
                 weights, envelope, basis = self.split(1, s, xi)
                 phases = 2 * np.pi * np.outer(np.hypot(s, 1 / xi), grid)
                 waves = _remove(basis, -(weights * envelope)[:, None] * np.cos(phases))
-                rest = _remove(basis, weights * diffracted)
-                left = 1 - (rest @ waves).clip(0) ** 2 / (waves**2).sum(axis=0) / (rest @ rest)
-                best[left < costs] = xi, bragg
-                costs = np.minimum(costs, left)
+                detrended = _remove(basis, weights * diffracted)
+                explained = (detrended @ waves).clip(0) ** 2 / (waves**2).sum(axis=0)
+                unexplained = 1 - explained / (detrended @ detrended)
+                best[unexplained < costs] = xi, bragg
+                costs = np.minimum(costs, unexplained)
         is_minimum = costs == ndimage.minimum_filter1d(costs, 3)
         ranked = np.flatnonzero(is_minimum)[np.argsort(costs[is_minimum])][:N_STARTS]
         return [self._place_direct(grid[n], *best[n]) for n in ranked]
@@ -137,8 +138,8 @@ def fit_fringes(profiles: Profiles, xi: float, s_between_discs: float) -> Fringe
     s = problem.deviation(np.array(bragg))
     parts = [problem.fit_disc(disc, s[disc], t, fitted_xi) for disc in (0, 1)]
 
-    residual, rest, _ = parts[1]
-    if 1 - (residual @ residual) / (rest @ rest) < MIN_EXPLAINED:
+    residual, detrended, _ = parts[1]
+    if 1 - (residual @ residual) / (detrended @ detrended) < MIN_EXPLAINED:
         raise ValueError(
             "The disc of g shows no fringes that two-beam theory explains. Check the crystal, g "
             "and the energy. The foil must be flat and free of defects under the probe."
@@ -148,14 +149,15 @@ def fit_fringes(profiles: Profiles, xi: float, s_between_discs: float) -> Fringe
             f"The fringes are only {period:.1f} px apart, which does not decide their order. "
             "Record them with a longer camera length."
         )
-    seen = s[1][problem.is_known[1]]
-    orders = np.floor(t * np.hypot([seen.min(), 0, seen.max()], 1 / fitted_xi))
+    s_in_disc = s[1][problem.is_known[1]]
+    orders = np.floor(t * np.hypot([s_in_disc.min(), 0, s_in_disc.max()], 1 / fitted_xi))
     rivals = [
         fit.x[0]
         for fit in fits
         if abs(fit.x[0] / t - 1) > MIN_RIVAL_DIFFERENCE and 2 * (fit.cost - fits[0].cost) < MIN_LEAD
     ]
-    n_fringes = orders[0] + orders[2] - 2 * orders[1] if seen.min() < 0 < seen.max() else 0
+    crosses_bragg = s_in_disc.min() < 0 < s_in_disc.max()
+    n_fringes = orders[0] + orders[2] - 2 * orders[1] if crosses_bragg else 0
     if rivals or n_fringes < MIN_FRINGES or fitted_xi < MIN_XI_FACTOR * xi:
         either = f" Both {t:.0f} and {rivals[0]:.0f} nm fit them." if rivals else ""
         raise ValueError(

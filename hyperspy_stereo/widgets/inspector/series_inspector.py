@@ -195,8 +195,8 @@ class SeriesInspector(Inspector):
         names, and can be undone.
         """
         self._require_images("register")
-        known: dict[Any, Any] = self._points
-        if points and all(np.array_equal(known.get(n, []), each) for n, each in points.items()):
+        saved: dict[Any, Any] = self._points
+        if points and all(np.array_equal(saved.get(n, []), each) for n, each in points.items()):
             return self  # the file has brought them
         if not self._has_only_names:
             raise ValueError(

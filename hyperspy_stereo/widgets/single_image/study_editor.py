@@ -49,8 +49,8 @@ class StudyEditor(LastingPanel):
 
     def _follow(self) -> None:
         text = self._study._update(self.name, self.editor, is_final=False)
-        place = self._names.index(self.name) + 1
-        self._density.value = f"Image {place} of {len(self._names)}. {escape(text)}"
+        number = self._names.index(self.name) + 1
+        self._density.value = f"Image {number} of {len(self._names)}. {escape(text)}"
 
     def _step(self, offset: int) -> None:
         self._chosen.index = (self._chosen.index + offset) % len(self._names)
