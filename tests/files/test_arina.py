@@ -129,7 +129,9 @@ def test_stopped_scan_gives_its_whole_rows(write, n_frames, given):
     with pytest.warns(UserWarning, match=f"{n_frames} complete frames of 36") as heard:
         scan = load(master, given)
     np.testing.assert_array_equal(scan.data, counts[: n_frames // 6])
-    assert heard[0].filename == __file__ and "cut short" in warnings_of(scan)[0]
+    filenames = [each.filename for each in heard if "complete frames" in str(each.message)]
+    assert filenames == [__file__]
+    assert "cut short" in warnings_of(scan)[0]
 
 
 def test_last_file_may_be_broken_or_have_room_left(write):
