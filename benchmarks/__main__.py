@@ -51,7 +51,6 @@ SUBJECTS = {
         "trial",
         "inspector",
         "speed",
-        "first-call",
         "peers",
         "large-scan",
         "patterns",
@@ -119,6 +118,7 @@ SUBJECTS = {
     "topology": [],
     "denoising": [],
     "sizes": [],
+    "waiting": ["calls"],
 }
 SMALL_SAMPLE = {
     "lines": ["--scenes", "4"],
@@ -127,6 +127,7 @@ SMALL_SAMPLE = {
     "specimens": ["--specimens", "1"],
     "particles": ["--parts", "1", "2"],
     "sizes": ["--sides", "512", "1620"],
+    "waiting": ["readme-scan", "readme-field"],
 }
 
 
@@ -151,7 +152,7 @@ def describe_commit() -> str:
     command = ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"]
     try:
         return subprocess.check_output(command, cwd=Path(__file__).parent, text=True).strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "unknown"
 
 
