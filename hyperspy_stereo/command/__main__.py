@@ -22,8 +22,8 @@ from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
 from hyperspy_stereo.runtime.parsing import StrictParser
-from hyperspy_stereo.runtime.progress import seldom_collecting_garbage
 from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
@@ -75,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         with warnings.catch_warnings():
             warnings.showwarning = print_once
-            # Of libraries that Python 3.12 or later compiles when they are first imported.
+            # Of libraries that Python compiles when they are first imported.
             warnings.simplefilter("ignore", SyntaxWarning)
             commands = {"batch": _batch, "series": _series, "study": _study}
             return commands.get(options.command, _single)(options)

@@ -14,8 +14,9 @@ from hyperspy_stereo.command.console import print_line, print_row, print_warning
 from hyperspy_stereo.command.demo import draw_field_beside_truth
 from hyperspy_stereo.command.outputs import save_figure
 from hyperspy_stereo.files import kinds
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
 from hyperspy_stereo.runtime.parsing import StrictParser
-from hyperspy_stereo.runtime.progress import announce, is_live, seldom_collecting_garbage
+from hyperspy_stereo.runtime.progress import announce, is_live
 
 if TYPE_CHECKING:
     from hyperspy_stereo.simulation.scoring import Score
@@ -44,7 +45,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             kind.check_target(out / name, makes_folder=True)
         with warnings.catch_warnings(), seldom_collecting_garbage():
             warnings.showwarning = lambda message, *_, **__: print_warning(message)
-            # Of libraries that Python 3.12 or later compiles when they are first imported.
+            # Of libraries that Python compiles when they are first imported.
             warnings.simplefilter("ignore", SyntaxWarning)
             _run_examples(out)
     except (ValueError, OSError) as error:
@@ -57,7 +58,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _run_examples(out: Path) -> None:
-    print_line("Two simulated nickel foils. The first run also compiles, and takes a few minutes.")
+    print_line("Two simulated nickel foils. The first run also compiles, for about a minute.")
     from hyperspy.api import preferences
 
     shows_bars = preferences.General.show_progressbar

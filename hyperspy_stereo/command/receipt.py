@@ -57,7 +57,7 @@ def earlier_summary(
         is_whole = all((folder / name).is_file() for name in RESULT_FILES)
         is_same = comparable(receipt["job"]) == comparable(signature)
         return receipt["summary"] if is_whole and is_same else None
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return None
 
 

@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
 from hyperspy_stereo.simulation.scoring import Score as Score
 from hyperspy_stereo.simulation.scoring import TrueFoil
 
@@ -27,7 +29,10 @@ def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
     with np.load(FILE) as file:
         stored = dict(file)
     settings = json.loads(str(stored["settings"]))
-    counts = _draw_counts(seed)
+    with ThreadPoolExecutor(1) as pool, seldom_collecting_garbage():
+        drawing = pool.submit(_draw_counts, seed)
+        import hyperspy_stereo.signals.scan  # noqa: F401 (its first import takes longer)
+    counts = drawing.result()
 
     known = [settings[name] for name in ("step", "beam_energy", "convergence_angle")]
     scan = uncalibrated_scan(counts, "simulated nickel foil", *known)

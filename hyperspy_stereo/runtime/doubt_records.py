@@ -6,12 +6,11 @@ import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, watch_doubts
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
 WARNINGS, DOUBTS = "Stereo.Warnings", "Stereo.Doubts"
 
 # Files that have no codes yet have these words in their warnings.
@@ -30,7 +29,7 @@ _WORDS_OF_OLD_FILES = {
 }
 
 
-def records_doubts(
+def records_doubts[**Arguments, Result](
     step: str, replaces: bool = False
 ) -> Callable[[Callable[Arguments, Result]], Callable[Arguments, Result]]:
     """Decorate a public step, so that it stores its doubts in its result and then warns of them.
@@ -41,7 +40,7 @@ def records_doubts(
     def decorate(function: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
         @wraps(function)
         def run(*args: Arguments.args, **kwargs: Arguments.kwargs) -> Result:
-            with watch_doubts(name_subject(*args)) as doubts:
+            with seldom_collecting_garbage(), watch_doubts(name_subject(*args)) as doubts:
                 result = function(*args, **kwargs)
                 return add_doubts(result, step, doubts, replaces)
 
@@ -91,7 +90,7 @@ def doubt_codes_in_record(stereo: Mapping[str, Any]) -> set[str]:
     return set(stereo.get("doubts") or _group_by_code(_read_record(stereo)))
 
 
-def add_doubts(
+def add_doubts[Result](
     target: Result, step: str, doubts: Iterable[Doubt], replaces: bool = False
 ) -> Result:
     """Store doubts in a signal or a result, and return it; see `records_doubts`."""

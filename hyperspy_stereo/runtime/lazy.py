@@ -10,6 +10,8 @@ from typing import Any
 
 import lazy_loader
 
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
+
 
 def attach(package: str, file: str) -> tuple[Callable, Callable, list[str]]:
     """Return ``__getattr__``, ``__dir__`` and ``__all__`` of a package, by the stub of `file`.
@@ -24,7 +26,8 @@ def attach(package: str, file: str) -> tuple[Callable, Callable, list[str]]:
     other_attribute, names = elsewhere(package, **modules), sorted([*own_names, *modules])
 
     def attribute(name: str) -> Any:
-        return other_attribute(name) if name in modules else own_attribute(name)
+        with seldom_collecting_garbage():
+            return other_attribute(name) if name in modules else own_attribute(name)
 
     return attribute, names.copy, names
 

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-import gc
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from itertools import accumulate
-from typing import Any, TypeVar
+from typing import Any
 
 from tqdm import tqdm
 
-Item = TypeVar("Item")
+from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
+
 BAR_FORMAT = "{desc:<28}{percentage:3.0f} % |{bar:24}| {elapsed}"
 ESTIMATING_FORMAT = BAR_FORMAT + ", about {remaining} left"
 MIN_ESTIMATING_FRACTION = 0.2  # of a job; before that, imports and compiling decide its pace
 REDRAW_SECONDS = 0.5
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
-OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
 _watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher", default=None)
@@ -119,20 +118,6 @@ def announce(activity: str, show: bool | None = None) -> Iterator[None]:
 
 
 @contextmanager
-def seldom_collecting_garbage() -> Iterator[None]:
-    """Save the seconds that Python spends on searching the objects of libraries for garbage."""
-    thresholds = gc.get_threshold()
-    if not 0 < thresholds[0] < OBJECTS_PER_COLLECTION:  # as an enclosing job or the user has set it
-        yield
-        return
-    gc.set_threshold(OBJECTS_PER_COLLECTION)
-    try:
-        yield
-    finally:
-        gc.set_threshold(*thresholds)
-
-
-@contextmanager
 def watched_by(watch: Callable[[str, float], None]) -> Iterator[None]:
     """Call a function with the stage and the finished fraction of the jobs that run meanwhile."""
     token = _watcher.set(watch)
@@ -142,7 +127,7 @@ def watched_by(watch: Callable[[str, float], None]) -> Iterator[None]:
         _watcher.reset(token)
 
 
-def counted(
+def counted[Item](
     items: Sequence[Item], name: str, show: bool, durations: Sequence[float] | None = None
 ) -> Iterator[Item]:
     """Yield items, and advance the bar of the running job; without one, show a bar of a name."""

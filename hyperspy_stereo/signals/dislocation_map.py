@@ -123,6 +123,7 @@ class DislocationMap(ViewStack):
                 "by StereoPair.from_images(left, right, stereo_angle=...)."
             )
         pair._check_images(1)
+        check_size(pair.data.shape, "from_masks")
         array = np.asarray(read_grey_levels(masks) if isinstance(masks, BaseSignal) else masks)
         array = without_channels(array, "masks")
         array = array[None] if array.ndim == 2 == pair.data.ndim else array

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+from hyperspy.signals import LazySignal2D, Signal2D
 
 from hyperspy_stereo.files.axes import patterns_first, pixel_along, restore_pixel_sizes
 from hyperspy_stereo.files.companions import list_files
@@ -63,8 +64,10 @@ def load(
     Diffraction4DStereo
         For scans and for series of ``.mib`` and ``.tvips`` patterns, with the seams between the
         chips of a detector, or its masked pixels, in ``metadata.Stereo.dead_pixels``.
+    Micrograph
+        For one image.
     hyperspy.api.signals.Signal2D
-        For images and series of images, ready for
+        For series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`. Of a Velox file
         with the segments of a detector, the stack of these, for ``from_segments``: the quadrants
         from A to D, or the inner ring before the outer one.
@@ -102,6 +105,8 @@ def load(
         loaded = stack_quadrants(several.signals) if len(paths) == 1 else None
         if loaded is None:
             raise
+    if _is_plain_image(loaded):
+        loaded.set_signal_type("Micrograph")
     return _with_sources(loaded, paths)
 
 
@@ -110,6 +115,10 @@ def load_as_stored(path: Path, navigation_shape: Sequence[int] | None, lazy: boo
     """Do as `load`, but choose none of the images of a segmented detector."""
     paths = list_files(path)
     return _with_sources(_load(paths, navigation_shape, lazy, {}), paths)
+
+
+def _is_plain_image(loaded: Any) -> bool:
+    return type(loaded) in (Signal2D, LazySignal2D) and loaded.data.ndim == 2
 
 
 def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:

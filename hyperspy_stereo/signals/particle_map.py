@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import LazySignal2D
 
+from hyperspy_stereo.image.inputs.limits import check_size
 from hyperspy_stereo.lines.record.void_depths import SIGMA_PER_THICKNESS, has_void_depths
 from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.masks import as_labels
@@ -116,6 +117,7 @@ class ParticleMap(ViewStack):
                 "StereoPair.from_images(left, right, stereo_angle=...)."
             )
         views._check_images(1)
+        check_size(views.data.shape, "from_masks")
         count, height, width = views._views_array().shape
         if len(masks) != count:
             raise ValueError(f"give masks for each of the {count} views; got {len(masks)}.")

@@ -28,6 +28,7 @@ from hyperspy_stereo.runtime.doubt_records import (
 )
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, watch_doubts
 from hyperspy_stereo.runtime.kernel_cache import fill_in_background
+from hyperspy_stereo.runtime.library_kernels import import_eager_modules
 from hyperspy_stereo.runtime.progress import announce, follow_dask, shows_progress, stages
 from hyperspy_stereo.runtime.provenance import record_of, sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread
@@ -70,6 +71,7 @@ if TYPE_CHECKING:
 with warnings.catch_warnings(), announce("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
+    import_eager_modules()
     from pyxem.signals import ElectronDiffraction2D
     from pyxem.utils.calibration import Calibration
 
@@ -606,10 +608,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         Returns
         -------
-        Signal2D
-            Counts in the frame of the scan, in memory. ``metadata.Stereo.Refocus`` has the `depth`,
-            and the `row_incidence` across the band in mrad. ``metadata.Stereo.Lens`` has the
-            aberrations that were corrected.
+        Micrograph or Signal2D
+            One image or a stack, of counts in the frame of the scan. ``metadata.Stereo.Refocus``
+            has the `depth`, and the `row_incidence` across the band in mrad.
+            ``metadata.Stereo.Lens`` has the aberrations that were corrected.
 
         Raises
         ------

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo.engines.light_field import volume
-from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.cores import CoreVolume, Survey
 from hyperspy_stereo.engines.light_field.features import Optics
 from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
@@ -47,6 +47,7 @@ def find_cores(
     binning: int,
     show_progressbar: bool,
     stretch: tuple[float, float],
+    survey: Survey | None = None,
 ) -> CoreVolume:
     """Return the probability of a core in every voxel."""
     if isinstance(views, Views) and network.reads_segments:
@@ -54,7 +55,7 @@ def find_cores(
             "These weights read the images of segments, and not a whole light field. Leave weights "
             "out, or give them to virtual_stereo(segments=...).detect_dislocations()."
         )
-    return volume.find_cores(views, network, optics, binning, show_progressbar, stretch)
+    return volume.find_cores(views, network, optics, binning, show_progressbar, stretch, survey)
 
 
 def stored_cores(values: dict[str, Any]) -> CoreVolume:
@@ -74,3 +75,9 @@ def remembered(
         weakref.finalize(scan, _last_volumes.pop, id(scan), None)
     _last_volumes[id(scan)] = digest, cores
     return cores
+
+
+def last_survey(scan: object) -> Survey | None:
+    """Return the survey of the volume that is `remembered` for a scan, if there is one."""
+    last = _last_volumes.get(id(scan))
+    return None if last is None else last[1].survey

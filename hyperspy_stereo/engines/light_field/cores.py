@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 from scipy import ndimage
@@ -11,6 +11,9 @@ from scipy import ndimage
 from hyperspy_stereo.engines.light_field.calibration import Calibration, calibration_from_text
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.runtime.threads import in_threads
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.scan.refocusing.lens import Lens
 
 # The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and
 # 2 tx ty; a vector whose product with (tx, ty) is the logit of g.b > 0; 2 tx tz and 2 ty tz; tz^2.
@@ -31,6 +34,16 @@ MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of t
 def is_usable(regions: np.ndarray) -> np.ndarray:
     """Return the pixels (h, w) of some `CoreVolume.regions` that are not left out."""
     return (regions[VACUUM] < MAX_VACUUM) & (regions[OTHER_GRAIN] < MAX_OTHER_GRAIN)
+
+
+class Survey(NamedTuple):
+    """How a light field is to be read; it holds for any part of its electrons, too."""
+
+    binning: int
+    lens: Lens
+    logit: float  # that the depths are mirrored
+    is_mirrored: bool  # whether it is read upside down
+    middle: float  # of the foil from the sharpest depth, px of parallax
 
 
 @dataclass(frozen=True, eq=False)
@@ -75,6 +88,8 @@ class CoreVolume:
     n_segments : int
         Number of the detectors of a coarse light field, whose electrons cannot be split into
         `halves`; 0 for a whole light field.
+    survey : Survey, optional
+        How the light field was read. Files do not keep it.
     """
 
     probability: np.ndarray
@@ -95,11 +110,13 @@ class CoreVolume:
     calibration_text: str = ""
     azimuth: float = 0.0
     n_segments: int = 0
+    survey: Survey | None = None
 
     @property
     def stored(self) -> dict[str, Any]:
         """What a file keeps."""
-        return {name: value for name, value in vars(self).items() if value is not None}
+        values = vars(self) | {"survey": None}
+        return {name: value for name, value in values.items() if value is not None}
 
     @property
     def calibration(self) -> Calibration:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar, cast
+from typing import cast
 
 import numpy as np
 import torch
@@ -22,8 +22,6 @@ MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the se
 MIN_SIDE_PX = 16  # that this binning leaves
 # Interpolation and shared detector pixels make views smoother than their counts alone would.
 ELECTRONS_PER_WEIGHT = 0.45
-
-AnyField = TypeVar("AnyField", bound=LightField | SegmentField)
 
 
 @dataclass(frozen=True, eq=False)
@@ -52,8 +50,17 @@ def focused_field(views: Views, binning: int) -> tuple[LightField, Lens]:
         field.incidence[is_present].numpy(),
         is_present.nonzero()[:, 0].numpy(),
     )
+    return _correct_shifts(field, lens), lens
+
+
+def field_through_lens(views: Views, binning: int, lens: Lens) -> LightField:
+    """Return what `focused_field` does, for a lens that is known."""
+    return _correct_shifts(_light_field(views, binning), lens)
+
+
+def _correct_shifts(field: LightField, lens: Lens) -> LightField:
     shifts = torch.from_numpy(lens.shifts(field.incidence.numpy())).float()
-    return field.shifted(shifts + lens.defocus * field.incidence), lens
+    return field.shifted(shifts + lens.defocus * field.incidence)
 
 
 def choose_binning(step_nm: float | None, shape: Sequence[int]) -> int:
@@ -116,7 +123,9 @@ def _noise_per_count(field: LightField) -> float:
     return max(float(usable.median()), least) if len(usable) else least
 
 
-def survey_windows(field: AnyField, margin: int, size: int = SURVEY_PX) -> list[AnyField]:
+def survey_windows[AnyField: LightField | SegmentField](
+    field: AnyField, margin: int, size: int = SURVEY_PX
+) -> list[AnyField]:
     """Return the middle of a light field, and of a large one four windows around it."""
     side = size + 2 * margin
     centres = [(0.5, 0.5)]

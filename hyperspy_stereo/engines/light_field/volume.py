@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import product
 
 import numpy as np
@@ -19,6 +20,7 @@ from hyperspy_stereo.engines.light_field.cores import (
     LOOP_SCALE,
     MAX_VACUUM,
     CoreVolume,
+    Survey,
     is_usable,
 )
 from hyperspy_stereo.engines.light_field.features import SIDE_PLANE_PX, Optics, network_input
@@ -42,6 +44,7 @@ from hyperspy_stereo.engines.light_field.views import (
     brightness_of,
     can_be_binned,
     electrons_of,
+    field_through_lens,
     focused_field,
     survey_windows,
 )
@@ -129,27 +132,27 @@ def find_cores(
     binning: int = 1,
     show_progressbar: bool = False,
     stretch: tuple[float, float] = (1.0, 1.0),
+    survey: Survey | None = None,
 ) -> CoreVolume:
     """Focus the light field on the foil, and read it tile by tile.
 
     The views are binned by `binning`, and further where the foil is too deep for the network.
-    `stretch` is that of the weights' `Calibration`.
+    `stretch` is that of the weights' `Calibration`. The views of half of the electrons take the
+    `survey` of all, and are not halved again.
     """
-    while True:
-        field, lens = _focus(views, binning)
-        binned_optics = _through_lens(optics, lens, binning)
-        logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
-        if thickness < MAX_THICKNESS_PX or not can_be_binned(field.shape, binning):
-            break
-        binning *= 2
-    if is_mirrored:  # the network knows foils as they lie in a microscope
+    has_halves = survey is None and isinstance(views, Views)
+    if survey is not None and isinstance(views, Views):
+        field: Field = field_through_lens(views, survey.binning, survey.lens)
+    else:
+        field, survey = _focus_and_survey(views, network, optics, binning)
+    binning, lens = survey.binning, survey.lens
+    binned_optics = _through_lens(optics, lens, binning)
+    if survey.is_mirrored:  # the network knows foils as they lie in a microscope
         field, binned_optics = field.inverted(), binned_optics.inverted()
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
     progress = counted(areas, "Tiles", show_progressbar)
-    tiles = [
-        _read_tile(field, network, binned_optics, area, middle).stretched(*stretch)
-        for area in progress
-    ]
+    read_tile = partial(_read_tile, field, network, binned_optics, has_halves=has_halves)
+    tiles = [read_tile(area, survey.middle).stretched(*stretch) for area in progress]
     cores = _volume_of(tiles, field, brightness_of(views.counts, binning), binned_optics.defocus)
     if not network.knows_specimens:
         cores = replace(cores, spots=None, regions=None)
@@ -159,12 +162,25 @@ def find_cores(
         central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
         cores = replace(cores, unevenness=float(field.unevenness[central_rows].mean()))
     return replace(
-        _mirrored_in_depth(cores) if is_mirrored else cores,
-        is_mirrored=logit > MIN_MIRRORED_LOGIT,
+        _mirrored_in_depth(cores) if survey.is_mirrored else cores,
+        is_mirrored=survey.logit > MIN_MIRRORED_LOGIT,
         binning=binning,
         spherical=lens.spherical,
         spherical_error=lens.spherical_error,
+        survey=survey,
     )
+
+
+def _focus_and_survey(
+    views: Views | Segments, network: LineNet, optics: Optics, binning: int
+) -> tuple[Field, Survey]:
+    while True:
+        field, lens = _focus(views, binning)
+        binned_optics = _through_lens(optics, lens, binning)
+        logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
+        if thickness < MAX_THICKNESS_PX or not can_be_binned(field.shape, binning):
+            return field, Survey(binning, lens, logit, is_mirrored, middle)
+        binning *= 2
 
 
 def read_both_ways(
@@ -265,7 +281,12 @@ def _tile_areas(shape: tuple[int, int]) -> list[tuple[slice, slice]]:
 
 
 def _read_tile(
-    field: Field, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
+    field: Field,
+    network: LineNet,
+    optics: Optics,
+    area: tuple[slice, slice],
+    plane: float,
+    has_halves: bool,
 ) -> _Tile:
     """Read one part of a light field, on a plane in the middle of the foil there."""
     inside = field.inside[area]
@@ -281,7 +302,7 @@ def _read_tile(
     window = field.window(top, left, height + 2 * margin, width + 2 * margin)
     mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:2]
     wanted = [(window, mirror) for mirror in mirrors]
-    if isinstance(window, LightField):
+    if has_halves and isinstance(window, LightField):
         wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
     readings = _read(network, wanted, plane, optics)
     mixtures = [Mixture(*(part[kept].clone() for part in reading.mixture)) for reading in readings]

@@ -14,6 +14,7 @@ BYTES_PER_PIXEL = {
     "detect_dislocations": 200,
     "detect_particles": 80,
     "detect_columns": 170,
+    "from_masks": 40,
     "reconstruct": 300,
     "topology_score": 300,
 }

@@ -91,6 +91,6 @@ def _read_entries(metadata: Any, node: str) -> dict[str, Any]:
 def _is_same(first: Any, second: Any) -> bool:
     try:
         np.testing.assert_equal(first, second)
-    except (AssertionError, ValueError):
+    except AssertionError, ValueError:
         return False
     return True

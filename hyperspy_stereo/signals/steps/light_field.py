@@ -55,6 +55,7 @@ GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 CORES_FORMAT = 4
 BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 ATTACHED_IMAGES = "Stereo.Detection.images"
+SURVEY_OF_WHOLE = "Stereo.survey_of_whole"  # in the views of half of the electrons
 ROTATION_SIGMA = "Stereo.scan_rotation_sigma"
 THRESHOLD = 0.5
 MIN_SCAN_PX = 16
@@ -134,7 +135,11 @@ def read_cores(
     stretch = calibration_from_text(calibration_text).stretch
     find = partial(core_networks.find_cores, arrays, network, optics, binning, show, stretch)
     inputs = *vars(arrays).values(), optics, binning, info["sha256"], stretch
-    cores = find() if scan is None else core_networks.remembered(scan, inputs, find)
+    survey = views.metadata.get_item(SURVEY_OF_WHOLE)
+    if scan is None or survey is not None:
+        cores = find(survey)
+    else:
+        cores = core_networks.remembered(scan, inputs, find)
     if calibration_text:
         cores = replace(cores, calibration_text=calibration_text)
     elif isinstance(network, core_networks.LineNet):
@@ -168,12 +173,15 @@ def views_in_memory(scan: Signal2D, direction: str | float, rotation: float | No
 
 
 def detected_map(
-    views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
+    views: ViewStack,
+    settings: dict[str, Any],
+    show_progressbar: bool | None,
+    scan: Signal2D | None = None,
 ) -> ViewStack:
     """Return the map of a light field: its cores in each view, and their volume."""
     if views._lazy:
         views = in_memory(views, show_progressbar)
-    cores, record = detect_cores(views, settings, show_progressbar)
+    cores, record = detect_cores(views, settings, show_progressbar, scan)
     maps = cores.projections(in_disc_radii(views), views.axes_manager.signal_shape[::-1])
     result = as_map(views, maps, None, record)
     result.metadata.set_item(

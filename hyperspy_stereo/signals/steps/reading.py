@@ -161,7 +161,7 @@ def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
         return {}
     try:
         info = read_info(weights, KIND)
-    except (ValueError, OSError):
+    except ValueError, OSError:
         info = {}
     if info.get("sha256") != identity["sha256"]:
         report_doubt(

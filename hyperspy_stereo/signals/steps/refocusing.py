@@ -22,6 +22,7 @@ from hyperspy_stereo.scan.light_field import cleaned_views
 from hyperspy_stereo.scan.parallax import contrast_of_views, part_with_most_contrast
 from hyperspy_stereo.scan.refocusing.cells import choose_cells
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
+from hyperspy_stereo.signals.micrograph import Micrograph
 from hyperspy_stereo.signals.steps import calibrating, projecting
 
 MAX_UPSAMPLE = 8
@@ -63,7 +64,7 @@ def refocused(
     if wanted.ndim:
         axes.insert(0, _depth_axis(wanted, axes[-1]["units"]))
     shape = (*wanted.shape, *([len(members)] if rows else []), *images.shape[2:])
-    result = Signal2D(images.reshape(shape), axes=axes)
+    result = (Micrograph if len(shape) == 2 else Signal2D)(images.reshape(shape), axes=axes)
     projecting.hand_on_description(signal, result)
     result.metadata.General.title = f"{signal.metadata.General.title or 'scan'}, refocused"
     scan_state.write(result, scan_rotation=focus.rotation, scan_flip=focus.flip)

@@ -176,7 +176,7 @@ def _what_weights_read(weights: Any) -> set[str]:
 
     try:
         architecture = read_info(weights, "light_field")["architecture"]
-    except (TypeError, ValueError):  # the detector of single views takes them, or says why not
+    except TypeError, ValueError:  # the detector of single views takes them, or says why not
         return set()
     return {"segments" if "settings" in architecture else "scan"}
 

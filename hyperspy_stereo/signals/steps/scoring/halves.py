@@ -35,18 +35,22 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, eq=False)
 class Recording:
-    """Some `views`, which may be lazy, and how to `detect` the map of views like them."""
+    """Some `views`, which may be lazy, and how to `detect` the map of views like them.
+
+    The volume of a light field is kept with the `source`: its scan, or else its views.
+    """
 
     views: ViewStack
     detect: Callable[[ViewStack], Any]
+    source: Signal2D | None = None
 
     @classmethod
     def of_scan(cls, scan: Signal2D) -> Recording:
         """Return the light field of a calibrated scan."""
-        return cls.of_views(light_field.views_in_memory(scan, "auto", None))
+        return cls.of_views(light_field.views_in_memory(scan, "auto", None), scan)
 
     @classmethod
-    def of_views(cls, views: ViewStack) -> Recording:
+    def of_views(cls, views: ViewStack, scan: Signal2D | None = None) -> Recording:
         """Return what ``detect_dislocations()`` reads of some views."""
         ancestry.check_files(views)
         ancestry.warn_of_new_calibration(views)
@@ -59,7 +63,7 @@ class Recording:
             views = views._deepcopy_with_new_data(views._recorded())
             del views.metadata.Stereo.Denoising
         if len(views.metadata.get_item(light_field.GRID, default=())) == views.n_views:
-            return cls(views, partial(_detect_light_field, settings={}))
+            return cls._of_light_field(views, {}, views if scan is None else scan)
         if views._lazy and views._origin is None:
             views = in_memory(views, False)
         views = segment_geometry.check_for_lines(views)
@@ -87,7 +91,7 @@ class Recording:
             )
         views, settings = _restore_views(maps), _restore_settings(maps, method)
         if method == light_field.LAYOUT:
-            return cls(views, partial(_detect_light_field, settings=settings))
+            return cls._of_light_field(views, settings, views)
         threshold = maps.metadata.Stereo.Detection.threshold
 
         def detect(half: ViewStack) -> ViewStack:
@@ -99,18 +103,30 @@ class Recording:
 
     @classmethod
     def _of_detection(cls, detection: Detection) -> Recording:
-        detection = detection.detached()
+        source = detection.views if detection.scan is None else detection.scan
+        detection = replace(detection.detached(), scan=source)
         views = in_memory(detection.views, False) if detection.views._lazy else detection.views
         if detection.views._lazy:
             views = segment_geometry.check_for_lines(views)
-        return cls(views, lambda half: replace(detection, views=half).run(False))
+        return cls(views, lambda half: replace(detection, views=half).run(False), source)
+
+    @classmethod
+    def _of_light_field(cls, views: ViewStack, settings: dict, source: Signal2D) -> Recording:
+        return cls(
+            views, lambda half: light_field.detected_map(half, settings, False, source), source
+        )
 
     def read(self) -> Recording:
         """Return the recording with its views in memory."""
         return replace(self, views=in_memory(self.views, False)) if self.views._lazy else self
 
     def split(self) -> list[ViewStack]:
-        """Return two stacks of views in memory, whose noise is independent."""
+        """Return two stacks of views in memory, whose noise is independent.
+
+        If the whole light field has been read, they share its lens and the plane of its foil.
+        """
+        from hyperspy_stereo.engines.light_field.core_networks import last_survey
+
         views = self.read().views
         images = np.asarray(views._views_array())
         for image in images:
@@ -120,11 +136,8 @@ class Recording:
         stacks = [views._deepcopy_with_new_data(half.reshape(views.data.shape)) for half in halves]
         for stack in stacks:
             stack._origin = stack._ancestry = None
+            stack.metadata.set_item(light_field.SURVEY_OF_WHOLE, last_survey(self.source))
         return stacks
-
-
-def _detect_light_field(views: ViewStack, settings: dict[str, Any]) -> ViewStack:
-    return light_field.detected_map(views, settings, False)
 
 
 def _find_detection(maps: ViewStack) -> Detection:

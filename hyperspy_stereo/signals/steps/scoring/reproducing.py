@@ -124,17 +124,18 @@ def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
     views = recording.views
     has_depths = views.n_views > 1 and views.metadata.has_item(INCIDENCE)
     results = []
-    names = [*STAGES, OF_WHOLE] if has_depths else STAGES
+    names = [OF_WHOLE, *STAGES] if has_depths else STAGES
     with stages(names, "Reconstructed both halves", shows_progress(show)) as job:
         recording = recording.read()
+        self_check = _check_whole(recording) if has_depths else None
+        job.begin(STAGES[0])
         for stage, half in zip(STAGES[1:], recording.split(), strict=True):
             job.begin(stage)
             with collect_doubts():  # of a dose that the user has never chosen
                 maps = recording.detect(half)
                 results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
-        if has_depths:
-            job.begin(OF_WHOLE)
-            return [pair_halves(*results)._replace(self_check=_check_whole(recording))]
+    if self_check is not None:
+        return [pair_halves(*results)._replace(self_check=self_check)]
     return [_pair_images(results, view) for view in range(views.n_views)]
 
 
