@@ -1,6 +1,6 @@
 # make demo | make check | make test | make slow-tests | make notebook-tests | make lab | make docs |
-# make fresh | make lowest | make newest | make windows: all but the last four set up .venv first.
-PYTHON ?= python3
+# make fresh | make newest | make windows: all but the last three set up .venv first.
+PYTHON ?= python$(shell cat .python-version)
 VENV := .venv
 PY := $(VENV)/bin/python
 INSTALL := $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
@@ -31,18 +31,15 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(REFINE),--crystal Ni) $(if $(IMAGES),--images) $(if $(SERIES),--series) \
 	$(if $(FIELD),--field)
 
-.PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh lowest newest windows clean
+.PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh newest windows clean
 
 setup: $(READY)
 
 # The package and what it requires: enough for the demo.
 $(INSTALLED): pyproject.toml constraints.txt
-	@echo "setting up $(VENV): some minutes, most of them for the download of PyTorch and HyperSpy"
+	@echo "setting up $(VENV): some minutes, most of them to download PyTorch and to compile numcodecs"
 	test -x $(PY) || $(PYTHON) -m venv $(VENV)
-	@# The pip of older Pythons takes twice as long.
-	$(INSTALL) --upgrade pip
 	@# Most modules are never imported: Python compiles the others when it needs them.
-	$(INSTALL) --no-compile torch
 	$(INSTALL) --no-compile -e .
 	touch $@
 
@@ -125,11 +122,7 @@ lint: $(READY)
 fresh:
 	PYTHON=$(PYTHON) .ci/fresh
 
-# A first session with the lowest versions that are allowed.
-lowest:
-	PYTHON=$(PYTHON) .ci/lowest
-
-# The wheel with the newest Python and libraries; it fails if the package calls what they deprecate.
+# The wheel with the newest libraries; it fails if the package calls what they deprecate.
 newest:
 	.ci/newest
 

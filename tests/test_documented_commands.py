@@ -64,7 +64,7 @@ def test_targets_of_make_exist(page):
 
 
 def test_the_installation_finds_all_it_needs():
-    """`make fresh` installs in earnest, and `make newest` runs the demo."""
+    """`make fresh` installs in earnest, and `make demo` runs the demo."""
     install, demo = commands(DOCS / "index.md")
     assert install[:4] == ["python", "-m", "pip", "install"]
     assert demo == ["hyperspy-stereo", "demo", "--field"]

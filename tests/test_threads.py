@@ -66,7 +66,8 @@ def test_the_first_use_leaves_the_users_threads_of_torch_alone():
 def test_blas_gets_its_threads_back_from_the_last_of_those_that_overlap():
     def blas_threads():
         libraries = ThreadpoolController().select(user_api="blas").info()
-        return {library["num_threads"] for library in libraries}
+        # OpenCV, if it is installed, brings a further one that the package never calls.
+        return {each["num_threads"] for each in libraries if "opencv" not in each["filepath"]}
 
     with threadpool_limits(2, user_api="blas"):
         before = blas_threads()

@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: python -m pip install -c constraints.txt uv
       - run: uv pip install -c constraints.txt -e ".[tests,docs,lab]"
       - run: ruff check .
@@ -39,18 +39,17 @@ jobs:
       - run: mypy
 
   test:
-    name: ${{ matrix.os }}, Python ${{ matrix.python }}, ${{ matrix.resolution }} dependencies
+    name: ${{ matrix.os }}, ${{ matrix.resolution }} dependencies
     runs-on: ${{ matrix.os }}
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-latest, python: "3.11", resolution: pinned }
-          - { os: windows-latest, python: "3.11", resolution: pinned }
-          - { os: macos-latest, python: "3.11", resolution: pinned }
-          - { os: ubuntu-latest, python: "3.11", resolution: lowest }
-          - { os: ubuntu-latest, python: "3.14", resolution: newest }
+          - { os: ubuntu-latest, resolution: pinned }
+          - { os: windows-latest, resolution: pinned }
+          - { os: macos-latest, resolution: pinned }
+          - { os: ubuntu-latest, resolution: newest }
     defaults:
       run:
         shell: bash
@@ -60,16 +59,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
       - run: python -m pip install -c constraints.txt uv
       - name: Install the pinned versions
         if: matrix.resolution == 'pinned'
         run: uv pip install -c constraints.txt -e ".[tests]"
-      - name: Install the lowest versions
-        if: matrix.resolution == 'lowest'
-        run: |
-          uv pip install --resolution lowest-direct -r pyproject.toml
-          uv pip install --no-deps .
       - name: Install the newest versions
         if: matrix.resolution == 'newest'
         run: uv pip install .
@@ -87,11 +81,6 @@ jobs:
       - name: Run the slow tests
         if: matrix.resolution == 'pinned' && runner.os == 'Linux'
         run: python -m pytest -n 2 --no-loadscope-reorder -m slow tests --ignore=tests/browser
-      # Some tools of the tests need newer versions than the package does.
-      - name: Run the main job, and save every format
-        if: matrix.resolution == 'lowest'
-        working-directory: ${{ runner.temp }}
-        run: python "$GITHUB_WORKSPACE/.ci/first_session.py"
       - name: Run the main jobs, and fail on deprecated calls
         if: matrix.resolution == 'newest'
         working-directory: ${{ runner.temp }}

@@ -36,7 +36,7 @@ def simulate_cross_sections(element: str) -> np.ndarray:
     box, energy = slab.cell.lengths()[:2], 1e3 * settings.beam_energy
     sigma = np.sqrt(projection.debye_waller[element] / (8 * np.pi**2))
     shape = tuple(16 * np.ceil(box / GRID_ANGSTROM / 16).astype(int))
-    kx, ky = np.meshgrid(*map(np.fft.fftfreq, shape, box / shape), indexing="ij")
+    kx, ky = np.meshgrid(*map(np.fft.fftfreq, shape, box / shape, strict=True), indexing="ij")
     angles = 1e3 * wavelength(settings.beam_energy) * np.hypot(kx, ky)
     is_counted = (angles >= settings.detector_angles[0]) & (angles < settings.detector_angles[1])
     in_probe = np.flatnonzero(angles <= settings.convergence_angle)

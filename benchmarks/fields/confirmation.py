@@ -53,7 +53,7 @@ def fit_threshold(rows: np.ndarray) -> np.ndarray:
     confirmed, is_sound = rows[:, :1], rows[:, 1] >= POOR_RIGHT
     if is_sound.all() or not is_sound.any():
         raise TooFewScenesError("The fit needs both sound and poor results: take more scenes.")
-    model = LogisticRegression(C=PRIOR_VARIANCE, class_weight="balanced", tol=1e-6)
+    model = LogisticRegression(alpha=1 / PRIOR_VARIANCE, class_weight="balanced", tol=1e-6)
     model.fit(confirmed, is_sound)
     return -model.intercept_ / model.coef_[0]
 

@@ -116,7 +116,7 @@ def fit_weights(cases: list[Case]) -> np.ndarray:
     """Return the weights of a logistic regression; the first is that of the constant."""
     cues, is_true = map(np.concatenate, zip(*map(Case.label, cases), strict=True))
     scales = cues[:, 1:].std(axis=0)
-    model = LogisticRegression(C=PRIOR_VARIANCE).fit(cues[:, 1:] / scales, is_true)
+    model = LogisticRegression(alpha=1 / PRIOR_VARIANCE).fit(cues[:, 1:] / scales, is_true)
     return np.append(model.intercept_, model.coef_ / scales)
 
 

@@ -81,7 +81,7 @@ def main() -> None:
     scaler = StandardScaler().fit(features)
     scaled = scaler.transform(features)
 
-    probability = LogisticRegression(C=1 / (REGULARISATION * len(scaled))).fit(scaled, is_right)
+    probability = LogisticRegression(alpha=REGULARISATION * len(scaled)).fit(scaled, is_right)
     is_kept = np.isfinite(errors) & (probability.predict_proba(scaled)[:, 1] > MIN_PROBABILITY)
     sigma = GammaRegressor(alpha=10 * REGULARISATION).fit(scaled[is_kept], errors[is_kept] + 1e-3)
     in_sigmas = errors[is_kept] / sigma.predict(scaled[is_kept])

@@ -204,7 +204,7 @@ def _sigma_factor(errors: list[np.ndarray]) -> float:
 
 
 def _logistic_regression(features: np.ndarray, is_right: np.ndarray) -> tuple[float, ...]:
-    fit = LogisticRegression(C=10, max_iter=2000).fit(features, is_right)
+    fit = LogisticRegression(alpha=0.1, max_iter=2000).fit(features, is_right)
     return _rounded(np.append(fit.intercept_, fit.coef_))
 
 

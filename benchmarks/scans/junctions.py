@@ -45,7 +45,7 @@ def main() -> None:
             verdicts.append((skeleton.probability[node], is_true))
     print(describe_verdicts("junctions", verdicts))
     if options.fit:
-        fit = LogisticRegression(C=INVERSE_RIDGE).fit(features, np.array(verdicts)[:, 1])
+        fit = LogisticRegression(alpha=1 / INVERSE_RIDGE).fit(features, np.array(verdicts)[:, 1])
         print("weights", np.append(fit.intercept_, fit.coef_).round(2))
 
 

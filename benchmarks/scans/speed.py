@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
-from typing import TypeVar
 
 import numpy as np
 from dask.system import CPU_COUNT
@@ -29,8 +28,6 @@ from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import load
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.simulation.files import write_mib
-
-Result = TypeVar("Result")
 
 STEP_NM, ANGLE_MRAD = 3.0, 60.0
 DESCAN, FULL_SCALE = 0.025, 4095  # fraction of the detector across the scan; counts
@@ -115,7 +112,7 @@ def measured_steps(path: Path, refines: bool, reuses: bool) -> list[str]:
     scan, plain = opened(path), plain_reading_seconds(path)
     rows = [f"{'plain reading':14s}{plain:6.1f}"]
 
-    def measured(name: str, step: Callable[[], Result]) -> Result:
+    def measured[Result](name: str, step: Callable[[], Result]) -> Result:
         start, before = time.perf_counter(), bytes_read()
         result = step()
         seconds = time.perf_counter() - start

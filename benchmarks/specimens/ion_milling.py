@@ -74,5 +74,5 @@ def with_ion_damage(rng: np.random.Generator, foil: PreparedFoil) -> PreparedFoi
     z = np.where(rng.random(count) < 0.5, top + below, bottom - below)
     radii = rng.uniform(*CLUSTER_RADII_NM) * rng.lognormal(0, 0.25, count)
     misfits = log_uniform(rng, *CLUSTER_MISFITS) * rng.choice([-1, 1], count)
-    clusters = map(Inclusion, np.column_stack([x, y, z]), radii, misfits)
+    clusters = map(Inclusion, np.column_stack([x, y, z]), radii, misfits, strict=True)
     return replace(foil, inclusions=(*foil.inclusions, *clusters))

@@ -62,7 +62,7 @@ def fit_weights(rows: np.ndarray) -> np.ndarray:
     if is_loop.all() or not is_loop.any():
         raise TooFewScenesError("The fit needs both loops and other rings: take more specimens.")
     scales = cues.std(axis=0)
-    model = LogisticRegression(C=PRIOR_VARIANCE, class_weight="balanced")
+    model = LogisticRegression(alpha=1 / PRIOR_VARIANCE, class_weight="balanced")
     model.fit(cues / scales, is_loop)
     return np.append(model.coef_[0] / scales, model.intercept_)
 

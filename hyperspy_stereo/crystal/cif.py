@@ -11,17 +11,16 @@ from typing import Any, NamedTuple
 import numpy as np
 import spglib
 from diffpy.structure import Structure
-from diffpy.structure.parsers.p_cif import P_cif
+from diffpy.structure.parsers.p_cif import P_cif, get_symop
 from diffpy.structure.spacegroupmod import SpaceGroup, SymOp
+from diffpy.structure.spacegroups import (
+    find_space_group,
+    get_space_group,
+    is_space_group_identifier,
+)
 from diffpy.structure.structureerrors import StructureFormatError
 from diffsims.utils.lobato_scattering_params import ATOMIC_SCATTERING_PARAMS_LOBATO as ELEMENTS
 
-from hyperspy_stereo.crystal.diffpy_names import (
-    find_space_group,
-    get_space_group,
-    get_symop,
-    is_space_group_identifier,
-)
 from hyperspy_stereo.files.text_table import decoded
 
 N_HALL_SYMBOLS = 530  # the settings of all space groups
@@ -127,7 +126,9 @@ def _list_origins(group: SpaceGroup) -> dict[str, SpaceGroup]:
         setting = spglib.get_spacegroup_type(hall_number)
         if setting and setting.number == group.number % 1000 and setting.choice in ("1", "2"):
             symmetry = spglib.get_symmetry_from_database(hall_number) or {}
-            operations = list(map(SymOp, symmetry["rotations"], symmetry["translations"]))
+            operations = list(
+                map(SymOp, symmetry["rotations"], symmetry["translations"], strict=True)
+            )
             origins[setting.choice] = _with_operations(group, operations)
     return origins
 

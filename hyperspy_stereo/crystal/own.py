@@ -180,9 +180,7 @@ def crystal_from_phase(phase: Phase) -> Crystal:
     >>> [family.kind for family in crystal_from_phase(iron).burgers]
     ['1/2<111>', '<100>']
     """
-    from hyperspy_stereo.crystal.diffpy_names import cell_parameters
-
-    cell = cell_parameters(phase.structure.lattice)
+    cell = phase.structure.lattice.cell_parms()
     if phase.space_group is None:
         raise ValueError(
             f"the phase {phase.name!r} has no space group: make it with Phase(name, "
@@ -262,7 +260,7 @@ def crystal_from_lattice(
     >>> [family.kind for family in titanium.burgers]
     ['1/3<11-20>', '<0001>', '1/3<11-23>']
     """
-    from hyperspy_stereo.crystal.diffpy_names import get_space_group
+    from diffpy.structure.spacegroups import get_space_group
 
     try:
         if isinstance(space_group, str) and not space_group.strip().isdigit():
@@ -285,16 +283,15 @@ def crystal_from_lattice(
 
 @lru_cache(maxsize=16)
 def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
+    from diffpy.structure.spacegroups import get_space_group
+
     from hyperspy_stereo.crystal.cif import read_cif
-    from hyperspy_stereo.crystal.diffpy_names import cell_parameters, get_space_group
 
     atoms, settings, lists_identity_only = read_cif(path)
 
     def build(group: SpaceGroup) -> tuple[Crystal, str]:
         try:
-            return _crystal(
-                path.stem, cell_parameters(atoms.lattice), group, atoms, list(atoms.xyz)
-            )
+            return _crystal(path.stem, atoms.lattice.cell_parms(), group, atoms, list(atoms.xyz))
         except ValueError as error:
             raise ValueError(f"{path.name}: {error}") from None
 

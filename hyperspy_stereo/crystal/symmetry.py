@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from functools import lru_cache
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -13,9 +13,6 @@ if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup
 
     from hyperspy_stereo.crystal.structure import Crystal
-
-
-Exact = TypeVar("Exact", int, Fraction)
 
 
 @lru_cache(maxsize=64)
@@ -52,7 +49,7 @@ def nearest_setting(
     return settings[cosines.argmax()], float(np.degrees(np.arccos(min(cosines.max(), 1))))
 
 
-def transformed(
+def transformed[Exact: (int, Fraction)](
     operation: Iterable[Sequence[int]], indices: tuple[Exact, Exact, Exact]
 ) -> tuple[Exact, Exact, Exact]:
     """Indices after a symmetry operation, given by the rows of its matrix."""
@@ -60,7 +57,7 @@ def transformed(
     return u, v, w
 
 
-def dot(first: Sequence[int], second: tuple[Exact, Exact, Exact]) -> Exact:
+def dot[Exact: (int, Fraction)](first: Sequence[int], second: tuple[Exact, Exact, Exact]) -> Exact:
     """Exact product of three integer indices and three others, such as g.b."""
     (h, k, i), (u, v, w) = first, second
     return h * u + k * v + i * w

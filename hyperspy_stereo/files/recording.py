@@ -53,7 +53,7 @@ def positive_number(value: Any) -> float | None:
     """Return the number in a text or an array of one value; None for 0 and for all else."""
     try:
         number = float(np.asarray(value).item())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return number if 0 < number < math.inf else None
 

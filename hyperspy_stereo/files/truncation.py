@@ -34,7 +34,7 @@ def describe_truncation(path: Path, error: Exception | None = None) -> str | Non
     """
     try:
         cause = _find_missing_chunks(path) if path.is_dir() else _find_missing_end(path)
-    except (OSError, ValueError, LookupError, struct.error):  # its reader names other damage
+    except OSError, ValueError, LookupError, struct.error:  # its reader names other damage
         cause = None
     if cause is None and END_OF_DATA.search(str(error).replace(str(path), "")):
         cause = "it is cut short, and ends within its data"
@@ -96,7 +96,7 @@ def _tiff_size(path: Path, head: bytes) -> int:
         first_page = file.pages[0]
         try:
             last_page = file.pages[-1]
-        except (ValueError, IndexError, struct.error):  # it ends within the tags of a page
+        except ValueError, IndexError, struct.error:  # it ends within the tags of a page
             return file.filehandle.size + 1
         ends = np.add(last_page.dataoffsets, last_page.databytecounts).tolist()
         if file.imagej_metadata and first_page.is_contiguous:  # large stacks have only one page

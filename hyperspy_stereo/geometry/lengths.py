@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -14,7 +14,7 @@ from hyperspy_stereo.runtime.units import METRES, length_name
 if TYPE_CHECKING:
     from pint import Quantity
 
-Length: TypeAlias = "float | str | Quantity"
+type Length = "float | str | Quantity"
 
 FOIL_LIMITS_NM = (1.0, 1e4)  # from a few atoms to what a beam of 1 MeV passes
 # pint alone would read "1,5 nm" as 15 nm, and "2 A" as a current.

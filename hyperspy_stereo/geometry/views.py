@@ -38,7 +38,7 @@ def as_incidence(incidence: ArrayLike) -> np.ndarray:
     """
     try:
         out = np.array(incidence, dtype=np.float64)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TypeError(
             "Incidences are numbers, theta_x, theta_y in mrad for each view, such as "
             f"[(50, 0), (-50, 0)]; {incidence!r} was given."
@@ -113,7 +113,7 @@ def check_stereo_angle(angle: float) -> float:
     """Return a stereo angle in degrees, or explain what is wrong with it."""
     try:
         value = float(angle)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TypeError(f"A stereo angle is one number in degrees; {angle!r} was given.") from None
     if not 0 < value < 90:
         hint = (

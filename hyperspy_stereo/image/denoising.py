@@ -82,7 +82,7 @@ def denoised(
     recorded = np.ones(shape, bool) if known is None else known
     counted = recorded if inside is None else recorded & inside
     smooth = blurred(views, recorded, 2)[:, counted]
-    offset, spread = np.float32(smooth.mean()), float(max(smooth.std(), 1e-12))
+    offset, spread = np.float32(smooth.mean()), max(float(smooth.std()), 1e-12)
     scaled = ((views - offset) / spread).astype(np.float32)
     rng = np.random.default_rng(0)
 

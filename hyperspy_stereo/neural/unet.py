@@ -229,7 +229,7 @@ class _FoldedDecoder(nn.Module):
 
     def __init__(self, decoder: Decoder, widths: Sequence[int]) -> None:
         super().__init__()
-        self.blocks = nn.ModuleList(map(_RisingBlock, decoder.blocks, widths[1:]))  # type: ignore[arg-type]
+        self.blocks = nn.ModuleList(map(_RisingBlock, decoder.blocks, widths[1:], strict=True))  # type: ignore[arg-type]
 
     def forward(self, found: list[Tensor]) -> Tensor:
         """One tensor for each scale, finest first -> (N, widths[0], h, w)."""

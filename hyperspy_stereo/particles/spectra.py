@@ -52,7 +52,7 @@ def particle_spectra(
         )
     x, y = (_coordinates(axis, units) for axis in axes.navigation_axes)
     outlines = np.full((len(points), len(OUTLINE)), np.nan) if outlines is None else outlines
-    shapes = map(_fit_shape, radius, outlines)
+    shapes = map(_fit_shape, radius, outlines, strict=True)
     areas = [_find_inside(x, y, *each) for each in zip(points[:, :2], shapes, strict=True)]
     n_summed = np.array([len(rows) for rows, _ in areas], int)
     if (outside := np.flatnonzero(n_summed == 0)).size:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import wraps
 from pathlib import Path
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 import matplotlib.pyplot as plt
 import numpy as np
@@ -17,9 +17,6 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 from hyperspy_stereo.files.kinds import PICTURE_MARK
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 # M. Okabe, K. Ito, Color Universal Design (2008): distinct for any colour vision.
 OKABE_ITO = {
@@ -73,7 +70,7 @@ class CellFigure(PaperFigure):
         return {}
 
 
-def plain_style(draw: Callable[P, T]) -> Callable[P, T]:
+def plain_style[**P, T](draw: Callable[P, T]) -> Callable[P, T]:
     """Let a function draw or save with matplotlib's defaults."""
 
     @wraps(draw)
@@ -100,7 +97,7 @@ def literal(text: object) -> str:
     return str(text).replace("$", r"\$")
 
 
-def either_spelling(draw: Callable[P, T]) -> Callable[P, T]:
+def either_spelling[**P, T](draw: Callable[P, T]) -> Callable[P, T]:
     """Let a function with a `colour` parameter accept `color` as well."""
 
     @wraps(draw)

@@ -166,7 +166,7 @@ def _correlate_tiles(
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return the correlations (T, n, n) in sigmas up to a shift, and the tiles' centres (T, 2)."""
     shape = images[0].shape
-    left, right = map(isolate_texture, images, is_valid)
+    left, right = map(isolate_texture, images, is_valid, strict=True)
     in_padded = middle + np.array([0, 0, 1])
     is_common = is_valid[0] & warp(np.pad(is_valid[1], 1), in_padded, shape, order=0)
     right = np.pad(is_common * warp(right, middle, shape, order=3), radius)

@@ -33,7 +33,9 @@ def measure_face_parallax(images: np.ndarray, is_clear: np.ndarray) -> FaceParal
     between the lines.
     """
     edges = [np.linspace(0, side, max(round(side / TILE_PX), 1) + 1) for side in images.shape[1:]]
-    spans = [list(map(slice, each[:-1].astype(int), each[1:].astype(int))) for each in edges]
+    spans = [
+        list(map(slice, each[:-1].astype(int), each[1:].astype(int), strict=True)) for each in edges
+    ]
     distances = []
     for rows, columns in product(*spans):
         tile = np.s_[:, rows, columns]
@@ -48,7 +50,7 @@ def measure_face_parallax(images: np.ndarray, is_clear: np.ndarray) -> FaceParal
 
 def _distance_of_peaks(images: np.ndarray, is_clear: np.ndarray) -> int | None:
     """Return that of the correlation along the rows of one tile, if it has two clear ones."""
-    left, right = map(isolate_texture, images, is_clear)
+    left, right = map(isolate_texture, images, is_clear, strict=True)
     product_of_spectra = fft.rfft2(left).conj() * fft.rfft2(right)
     correlation = fft.fftshift(fft.irfft2(product_of_spectra, left.shape), axes=1)
     rows = correlation.take(range(-MAX_ROW_SHIFT_PX, MAX_ROW_SHIFT_PX + 1), axis=0, mode="wrap")

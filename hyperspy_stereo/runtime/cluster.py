@@ -8,10 +8,8 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from threading import Lock
-from typing import Any, TypeVar
+from typing import Any
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 YOUNG_GENERATIONS = 1  # the objects of libraries are older, and slow to search
 
 # The threads of a worker share the settings of its process.
@@ -55,7 +53,7 @@ def read_locally(image: Any) -> Any:
     return image.compute(scheduler=choose_reading_scheduler(image))
 
 
-def as_finished(
+def as_finished[Item, Result](
     function: Callable[[Item], Result], items: Iterable[Item], client: Any
 ) -> Iterator[tuple[int, Result | Exception]]:
     """Yield the number of each item with its result or its error, in the order in which they end.
@@ -95,7 +93,7 @@ def share(value: Any, client: Any) -> Any:
     return client.scatter(_Opaque(value), broadcast=True, hash=False)
 
 
-def map_with_shared(
+def map_with_shared[Result](
     function: Callable[..., Result], items: Iterable[Any], shared: Sequence[Any], client: Any
 ) -> list[Result]:
     """Return ``function(item, *values)`` for each item, with the values of some `share` calls."""
@@ -132,7 +130,7 @@ def worker_number() -> int | None:
     return name if isinstance(name, int) else None
 
 
-def _on_worker(function: Callable[..., Result], *wrapped: _Opaque) -> Result | Exception:
+def _on_worker[Result](function: Callable[..., Result], *wrapped: _Opaque) -> Result | Exception:
     from distributed import get_worker
 
     # Workers in the client's process share its settings, and must leave them alone.

@@ -9,13 +9,10 @@ from contextlib import contextmanager
 from contextvars import copy_context
 from functools import cache
 from threading import Lock
-from typing import Any, TypeVar
+from typing import Any
 
 import numba
 from threadpoolctl import ThreadpoolController
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 _lock = Lock()
 # The number of torch's threads before any share was taken, once for each who has one now.
@@ -34,7 +31,9 @@ def thread_count() -> int:
     return count
 
 
-def in_threads(function: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
+def in_threads[Item, Result](
+    function: Callable[[Item], Result], items: Iterable[Item]
+) -> list[Result]:
     """Apply a function to items, as many at once as numba may use threads."""
     items = list(items)
     n_threads = min(thread_count(), len(items))

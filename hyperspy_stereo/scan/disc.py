@@ -225,7 +225,7 @@ def _ring_spectra(height: int, width: int) -> list[tuple[float, np.ndarray]]:
     rings = []
     for radius in np.geomspace(2.5, 0.6 * max(height, width), 44):
         ring = np.clip(1.2 - np.abs(distance - radius), 0, None)
-        rings.append((radius, np.fft.rfft2(normals * ring / ring.sum()).conj()))
+        rings.append((float(radius), np.fft.rfft2(normals * ring / ring.sum()).conj()))
     return rings
 
 

@@ -217,7 +217,7 @@ def square_cells(
     labels = np.full(inside.shape, -1, np.int32)
     keys = np.stack([row[inside], column[inside]])
     _, index, counts = np.unique(keys, axis=1, return_inverse=True, return_counts=True)
-    kept = counts >= min(0.5 * size * size, counts.max())
+    kept = counts >= min(0.5 * size * size, int(counts.max()))
     labels[inside] = np.where(kept, np.cumsum(kept) - 1, -1)[index.ravel()]
     cells = np.arange(labels.max() + 1)
     return labels, np.stack([ndimage.mean(c, labels, cells) for c in (u, v)], axis=1)

@@ -164,8 +164,8 @@ def _without_descan(images: NDArray, grid: tuple[int, ...], block_px: float) -> 
     moments = np.indices(grid).reshape(2, -1)[:, in_beam] @ beam
     centres = (block_px * moments / np.maximum(beam.sum(axis=0), 1e-30)).T
     centres -= centres.mean(axis=0)
-    scan = np.indices(images.shape[1:]).reshape(2, -1).T
-    scan = scan - scan.mean(axis=0)
+    scan = np.indices(images.shape[1:], float).reshape(2, -1).T
+    scan -= scan.mean(axis=0)
     plane = scan @ np.linalg.lstsq(scan, centres, rcond=None)[0]
     # A step between two grains also has a slope, but is no plane.
     smooth = ndimage.uniform_filter(centres.reshape(*images.shape[1:], 2), (3, 3, 1))

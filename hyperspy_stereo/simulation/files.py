@@ -80,7 +80,7 @@ def write_dm4(
     try:
         from nion.data.Calibration import Calibration
         from nion.data.DataAndMetadata import new_data_and_metadata
-        from nionswift_plugin.DM_IO.dm3_image_utils import save_image
+        from nion.io.DM_IO.dm3_image_utils import save_image
     except ImportError as error:
         raise ImportError(
             "writing .dm4 files needs nionswift-io: pip install nionswift-io (reading them does "

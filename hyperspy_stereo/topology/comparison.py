@@ -189,4 +189,4 @@ def compare(first: MaskTopology, second: MaskTopology) -> Comparison:
 def _distances(first: list, second: list) -> np.ndarray:
     """Sliced distances of diagrams, filtration by filtration, (F, 2)."""
     rows = zip(first, second, strict=True)
-    return np.array([list(map(sliced_wasserstein, row, other)) for row, other in rows])
+    return np.array([list(map(sliced_wasserstein, row, other, strict=True)) for row, other in rows])

@@ -210,7 +210,7 @@ def score_masks(
         mask, truth = found[k], true[k % len(true)]
         own, other = known[k], known[len(found) + k % len(true)]
         dilation = zip(own[0].diagrams[0], other[0].diagrams[0], strict=True)
-        return list(map(compare, own, other)), {
+        return list(map(compare, own, other, strict=True)), {
             **connectivity(mask, truth, pixel_size, settings.tolerance),
             **centre_line_scores(mask, truth, tolerance=settings.tolerance),
             **{f"betti{n}": betti_difference(a, b) for n, (a, b) in enumerate(dilation)},

@@ -9,7 +9,7 @@ import types
 import typing
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
@@ -48,7 +48,6 @@ def training_seed(seed: int) -> int:
 
 
 CONFIGS = Path(__file__).parent / "configs"  #: the committed configurations
-T = TypeVar("T", bound="DataclassInstance")
 
 
 @dataclass(frozen=True)
@@ -121,7 +120,7 @@ class EngineSettings:
             raise ValueError(f"engine.minutes is {self.minutes}: give minutes above 0, or null.")
 
 
-def load_config(path: str | Path, kind: type[T]) -> T:
+def load_config[T: "DataclassInstance"](path: str | Path, kind: type[T]) -> T:
     """Read a configuration from a JSON file.
 
     Parameters
@@ -168,7 +167,7 @@ def save_config(config: Any, path: str | Path) -> None:
     write_file(path, text)
 
 
-def config_from(values: Any, kind: type[T], where: str = "") -> T:
+def config_from[T: "DataclassInstance"](values: Any, kind: type[T], where: str = "") -> T:
     """Build a dataclass from plain JSON values; nested dataclasses too."""
     subject = where or "the configuration"
     if not isinstance(values, dict):

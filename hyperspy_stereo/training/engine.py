@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import numba
 import pandas as pd
@@ -29,7 +29,6 @@ from hyperspy_stereo.training.config import EngineSettings, load_config
 
 LOGGER = logging.getLogger(__name__)
 Batch = Mapping[str, Any]
-Model = TypeVar("Model", bound=torch.nn.Module)
 CHECKPOINT = "checkpoint.json"
 #: What a checkpoint records besides settings and tensors.
 RECORDED = ("step", "seconds", "best_step", "best_score", "sums", "counted")
@@ -67,7 +66,7 @@ class TrainingResult:
     best_score: float
 
 
-def train(
+def train[Model: torch.nn.Module](
     model: Model,
     batch: Callable[[int], Batch],
     loss: Callable[[Model, Batch], Mapping[str, torch.Tensor]],

@@ -47,7 +47,7 @@ def shipped(kind: str) -> list[str]:
     for path in sorted(FOLDER.rglob(f"*{SUFFIX}")):
         try:
             info = json.loads(path.with_suffix(".json").read_text(encoding="utf-8"))
-        except (OSError, ValueError):  # not a weights file
+        except OSError, ValueError:  # not a weights file
             continue
         if isinstance(info, dict) and info.get("kind") == kind:
             names.append(path.stem)

@@ -73,7 +73,7 @@ class Lab:
             try:
                 urlopen(f"{self.address}/api/status", timeout=5).close()
                 return
-            except (URLError, OSError):
+            except URLError, OSError:
                 if time.monotonic() > end or self.process.poll() is not None:
                     self.close()
                     raise RuntimeError(self.log.read_text()[-3000:]) from None

@@ -3,11 +3,11 @@
 import numpy as np
 import pytest
 from diffpy.structure import Atom, Lattice, Structure
+from diffpy.structure.spacegroups import get_space_group
 from orix.crystal_map import Phase
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import slip_systems
-from hyperspy_stereo.crystal.diffpy_names import get_space_group
 from hyperspy_stereo.crystal.structure import face_centred_cubic
 from hyperspy_stereo.simulation import (
     FoilOrientation,

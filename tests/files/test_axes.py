@@ -25,9 +25,9 @@ def axis_of(signal):
         ("nm", "nm"),
         ("micron", "µm"),
         ("microns", "µm"),
-        ("\\u00B5m", "µm"),
+        ("µm", "µm"),  # tifffile escapes it as ImageJ does
         ("um", "um"),
-        ("\\u00C5", "Å"),
+        ("Å", "Å"),
         ("mm", None),
         ("pm", "pm"),
     ],
@@ -120,7 +120,7 @@ def test_other_units_are_no_exchange(units):
 def test_scan_of_gatan_in_either_order(tmp_path, units, patterns_are_last):
     from nion.data.Calibration import Calibration
     from nion.data.DataAndMetadata import DataDescriptor, new_data_and_metadata
-    from nionswift_plugin.DM_IO.dm3_image_utils import save_image
+    from nion.io.DM_IO.dm3_image_utils import save_image
 
     scan = np.arange(6 * 7 * 8 * 9, dtype="f4").reshape(6, 7, 8, 9)
     order = (0, 1, 2, 3) if patterns_are_last else (2, 3, 0, 1)

@@ -102,7 +102,7 @@ def drawn_result(reflections=REFLECTIONS, ends=ENDS, side=128, region=None):
     }
     mask = np.zeros(images[0].original_shape, bool)
     mask[region] = True
-    foils = list(map(_orientation, reflections, rotations))
+    foils = list(map(_orientation, reflections, rotations, strict=True))
     to_foil = UNTILTED.matrix if any(reflections) else None
     posed = pose_images(geometry, images, foils, UNTILTED.crystal, to_foil, mask)
     named = _name(lines, any(reflections))

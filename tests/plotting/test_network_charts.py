@@ -16,7 +16,7 @@ def test_the_projection_keeps_azimuths_and_angles_to_the_beam():
     up = -directions * np.sign(directions[:, 2:])  # towards the source: z runs away from it
     tilt = np.arccos(-up[:, 2] / np.linalg.norm(up, axis=1))
     assert np.allclose(np.hypot(*places.T), np.tan(tilt / 2))
-    assert np.allclose(np.cross(places, up[:, :2]), 0, atol=1e-12)
+    assert np.allclose(np.linalg.det(np.stack([places, up[:, :2]], axis=1)), 0, atol=1e-12)
     assert ((places * up[:, :2]).sum(axis=1) > 0).all()
     assert np.hypot(*places.T).max() <= 1
     with pytest.raises(ValueError, match="no length"):

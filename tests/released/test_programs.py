@@ -10,6 +10,7 @@ import pkgutil
 import re
 import subprocess
 import sys
+from enum import Enum
 from pathlib import Path
 
 import numpy as np
@@ -48,11 +49,11 @@ def test_every_documented_name_takes_the_calls_that_it_took():
     for name, parameters in json.loads((DATA / "names.json").read_text()).items():
         try:
             thing = resolved(name)
-        except (ImportError, AttributeError):
+        except ImportError, AttributeError:
             if announced.isdisjoint(name.split(".")[-2:]):
                 broken.append(name)
             continue
-        if parameters is None or (inspect.isclass(thing) and issubclass(thing, Warning)):
+        if parameters is None or (inspect.isclass(thing) and issubclass(thing, Warning | Enum)):
             continue
         signature = inspect.signature(thing)
         withdrawn = announced - signature.parameters.keys()

@@ -46,6 +46,6 @@ def test_what_cannot_be_written_is_refused(tmp_path, name, image, pixel_size, sa
 
 
 def test_a_missing_library_is_named(tmp_path, monkeypatch):
-    monkeypatch.setitem(sys.modules, "nionswift_plugin.DM_IO.dm3_image_utils", None)
+    monkeypatch.setitem(sys.modules, "nion.io.DM_IO.dm3_image_utils", None)
     with pytest.raises(ImportError, match="pip install nionswift-io"):
         write_dm4(tmp_path / "a.dm4", np.ones((4, 4)), 1.0)

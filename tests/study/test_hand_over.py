@@ -46,6 +46,14 @@ def test_a_line_that_was_drawn_in_imagej_counts_within_the_valid_area(lines, tmp
         lines.with_rois(path)
 
 
+def test_angstroms_reach_imagej_as_it_escapes_them(tmp_path):
+    mask = np.pad(np.ones((60, 3)), 20)
+    image = Micrograph(np.random.default_rng(0).normal(100, 3, mask.shape), pixel_size=9, units="Å")
+    path = DislocationMap.from_masks(mask, image).measure().save(tmp_path / "lines.tif")
+    with tifffile.TiffFile(path) as file:
+        assert "unit=\\u00C5\n" in file.pages[0].description + "\n"
+
+
 def test_no_micrograph_is_replaced(lines, tmp_path):
     tifffile.imwrite(tmp_path / "image.tif", np.eye(9))
     with pytest.raises(ValueError, match="not replaced"):

@@ -56,7 +56,7 @@ def name_junction(vectors: np.ndarray, arms: Sequence[Course], frame: CrystalFra
         second_planes.append(normals[~is_common])
 
     in_common = np.array([_chi2(arm, common[None]) for arm in arms])
-    in_second = np.array(list(map(_chi2, arms, second_planes)))
+    in_second = np.array(list(map(_chi2, arms, second_planes, strict=True)))
     misfits = {Reaction(COPLANAR): in_common.sum()}
     with_one_outside = in_common.sum() - in_common + in_second
     if is_octahedral and all(len(each) == 1 for each in second_planes):
@@ -101,4 +101,4 @@ def _lock_chi2(arms: Sequence[Course], second_planes: np.ndarray, lock: int) -> 
     cube_plane = np.cross(intersection, arms[lock].burgers)
     normals = second_planes.copy()
     normals[lock] = cube_plane / np.linalg.norm(cube_plane)
-    return sum(map(_chi2, arms, normals[:, None]))
+    return sum(map(_chi2, arms, normals[:, None], strict=True))

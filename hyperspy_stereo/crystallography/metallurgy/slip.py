@@ -63,7 +63,7 @@ def slip_table(networks: Sequence[LineSet], load: ArrayLike | None) -> pd.DataFr
         )
     networks = [each if each.units == units else each.rescale(units=units) for each in networks]
     grains = _group_by_grain(networks)
-    tables = list(map(_table_of_grain, grains, _one_for_each(load, len(grains))))
+    tables = list(map(_table_of_grain, grains, _one_for_each(load, len(grains)), strict=True))
     if len(networks) > 1:
         for number, (table, areas) in enumerate(zip(tables, grains, strict=True)):
             members = tuple(networks.index(area.network) for area in areas)

@@ -42,7 +42,7 @@ def measure_coverage(
         starts = back_project(camera, curves.points)
         beam = beam_directions(camera)
         middles = starts + faces.crossings(starts, beam).mean(axis=0)[:, None] * beam
-        in_views = list(map(LineView.contains, views, project(cameras, middles)))
+        in_views = list(map(LineView.contains, views, project(cameras, middles), strict=True))
         is_shared = np.mean(in_views, axis=0) >= MIN_OVERLAP_FRACTION
         weights = is_shared * nearest_values(view.probability, curves.points)
 

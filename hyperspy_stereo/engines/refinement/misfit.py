@@ -250,16 +250,13 @@ class Window:
         self._scale = fit.scale * model.views.coverage[rays.pixels]
         self._weights = fit.weights[rays.pixels]
         self._background_of = fit.measurement.background.within(rays)
-        self._present: np.ndarray | None = None
 
-    @property
+    @cached_property
     def present(self) -> np.ndarray:
         """What the opened curves add to the views (n, R), in the units of `Fit.residual`."""
-        # Before Python 3.12, a cached_property would make the threads wait for each other.
-        if self._present is None:
-            no_phase = np.zeros_like(self._phase[None])
-            self._present = -self.changes(no_phase)[0] if self._is_opened else 0 * self._scale
-        return self._present
+        if not self._is_opened:
+            return 0 * self._scale
+        return -self.changes(np.zeros_like(self._phase[None]))[0]
 
     @property
     def residual(self) -> np.ndarray:

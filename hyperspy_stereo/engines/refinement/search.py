@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 import numpy as np
 from scipy.spatial import cKDTree
@@ -26,8 +25,6 @@ from hyperspy_stereo.engines.refinement.tracks import NODE_SPACING_NM, Track
 from hyperspy_stereo.engines.refinement.vectors import Vectors
 from hyperspy_stereo.engines.refinement.views import BandViews, scan_positions
 from hyperspy_stereo.runtime.threads import in_threads
-
-Result = TypeVar("Result")
 
 
 class Search:
@@ -60,7 +57,7 @@ class Search:
         self.posteriors = [
             posterior_of(prior.at_nodes(foil.bottom), prior.steps) for prior in priors
         ]
-        tracks = list(map(_with_likeliest_order, tracks, priors, self.posteriors))
+        tracks = list(map(_with_likeliest_order, tracks, priors, self.posteriors, strict=True))
         model = Model(views, vectors.row, foil, vectors.foil.crystal.poisson_ratio)
         problem = Problem(Measurement(views), vectors, priors, foil, cores.cores.calibration)
         self.state = State(problem, model, tracks)
@@ -120,7 +117,7 @@ class Search:
         if self.accept(proposal):
             self.posteriors = list(posteriors)
 
-    def for_each_track(self, function: Callable[[int], Result]) -> list[Result]:
+    def for_each_track[Result](self, function: Callable[[int], Result]) -> list[Result]:
         """Apply a function to the numbers of all tracks, side by side and the longest first."""
         _ = self.state.fit  # before the threads ask for it
         order = np.argsort([-len(track.depths) for track in self.state.tracks], kind="stable")

@@ -210,7 +210,7 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
             f"{path.name} is read with a package that is not installed ({error}){advice}",
             name=error.name,
         ) from error
-    except (MemoryError, PermissionError):
+    except MemoryError, PermissionError:
         raise
     except Exception as error:  # readers fail in any way on what they do not expect
         if isinstance(error, TypeError) and "keyword argument" in str(error):

@@ -19,7 +19,7 @@ def read_number(signal: Any, path: str, tree: str = "metadata") -> float | None:
     """Return an entry of the metadata if it is a finite number; an array has none."""
     try:
         value = float(getattr(signal, tree).get_item(path))
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         return None
     return value if np.isfinite(value) else None
 

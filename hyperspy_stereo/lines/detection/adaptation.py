@@ -53,7 +53,7 @@ class Adaptation:
             calibration = check_calibration(entry["calibration"])
             appearances = np.array(entry["appearances"], float)
             is_valid = 0 < fraction <= 1 and appearances.ndim == 2
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             is_valid = False
         if not is_valid:
             raise ValueError(

@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 
@@ -28,7 +28,6 @@ from hyperspy_stereo.neural.tiles import in_tiles
 from hyperspy_stereo.weights.weight_files import ENCODER, file_of, load_weights, restore, stamp_of
 
 Weights = DetectorWeights | str | os.PathLike | None
-Module = TypeVar("Module")
 
 
 @dataclass(frozen=True, eq=False)
@@ -94,7 +93,7 @@ def check_artefacts(artefacts: object, device: str | None = None) -> None:
 def _is_folder(path: str | os.PathLike) -> bool:
     try:
         return bool(path) and Path(path).expanduser().is_dir()
-    except (OSError, RuntimeError):  # no valid name of a file, or the home of an unknown user
+    except OSError, RuntimeError:  # no valid name of a file, or the home of an unknown user
         return False
 
 
@@ -140,7 +139,7 @@ def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
     return Detector(network, info, _calibrations(info), judge)
 
 
-def _build(kind: type[Module], architecture: dict[str, Any], path: Path) -> Module:
+def _build[Module](kind: type[Module], architecture: dict[str, Any], path: Path) -> Module:
     try:
         return kind(**architecture)
     except TypeError as error:

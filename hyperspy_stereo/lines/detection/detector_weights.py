@@ -64,7 +64,7 @@ def check_calibration(table: Mapping[str, Any] | None) -> dict[str, Any]:
         else:
             good = set(table) <= {"temperature", "bias"} and float(table["temperature"]) > 0
             good = good and bool(np.isfinite([float(v) for v in table.values()]).all())
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         good = False
     if not good:
         raise ValueError(
@@ -217,7 +217,7 @@ def thresholds(info: dict[str, Any]) -> tuple[float, float]:
     found = info.get("thresholds") or (STRICT, PERMISSIVE)
     try:
         strict, permissive = (float(value) for value in found)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         strict = permissive = float("nan")
     if not 0 < permissive <= strict < 1:
         raise ValueError(

@@ -221,7 +221,7 @@ def check_scales(scales: str | float | Sequence[float], shape: tuple[int, ...]) 
     else:
         try:
             factors = [float(each) for each in np.atleast_1d(scales).ravel()]
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             factors = []
         if factors and all(smallest <= factor <= 2 * MAX_SCALE for factor in factors):
             return factors
@@ -280,7 +280,9 @@ def choose_mask_scale(mask: np.ndarray) -> float:
 
 def choose_tracing_pixel(images: Sequence[np.ndarray], maps: Sequence[np.ndarray]) -> float:
     """Return the working pixel, in px of some images, for tracing the lines of their maps."""
-    widths = [width for width in map(measure_line_width, images, maps) if width is not None]
+    widths = [
+        width for width in map(measure_line_width, images, maps, strict=True) if width is not None
+    ]
     wanted = np.mean(widths) / WORKING_WIDTH_PX if widths else 1.0
     return float(max(min(wanted, min(images[0].shape) / SMALLEST), 1.0))
 

@@ -333,4 +333,4 @@ def opposed(at: Comparison) -> bool:
     power = np.sqrt((first**2).sum() * (second**2).sum())
     correlation = (first * second).sum() / power if power > 0 else 0.0
     # Three standard deviations of a correlation of noise, which 8 samples share.
-    return bool(correlation < -3.0 * np.sqrt(8.0 / max(used.sum(), 1)))
+    return bool(correlation < -3.0 * np.sqrt(8.0 / max(int(used.sum()), 1)))

@@ -128,7 +128,7 @@ def read_reflection(g: Any) -> tuple[int, ...]:
     """Return indices that may be typed as a text."""
     try:
         indices = read_indices(g) if isinstance(g, str) else tuple(g)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         indices = ()
     if not any(indices):
         raise ValueError(f'g is {g!r}: give three or four indices, such as (2, 0, 0) or "1 -1 1".')

@@ -32,7 +32,7 @@ AREA_NAME = "valid area"
 LINE_TYPES = (ROI_TYPE.LINE, ROI_TYPE.POLYLINE, ROI_TYPE.FREELINE)
 LINE_COLOUR, AREA_COLOUR = b"\xff\xe6\x9f\x00", b"\xff\x00\x9e\x73"  # opacity, red, green, blue
 MOVE_TO, LINE_TO, CLOSE = 0, 1, 4  # the steps of a composite outline
-IMAGEJ_UNITS = {MICROMETRE: "micron", "px": "pixel", "Å": "\\u00C5"}
+IMAGEJ_UNITS = {MICROMETRE: "micron", "px": "pixel"}
 CENTRE_PX = 0.5  # ImageJ counts an area from the corner of a pixel, and a line from its centre
 MAX_ROUNDING_PX = 0.01
 

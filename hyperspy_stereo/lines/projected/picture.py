@@ -77,7 +77,9 @@ class Picture(NamedTuple):
         shift = shift[::-1].astype(int)
         first = np.maximum(shift, 0)
         last = np.maximum(np.minimum(self.grey.shape, shift + other.grey.shape), first)
-        own, theirs = (tuple(map(slice, first - each, last - each)) for each in (0, shift))
+        own, theirs = (
+            tuple(map(slice, first - each, last - each, strict=True)) for each in (0, shift)
+        )
         is_shared = self.is_valid[own] & other.is_valid[theirs]
         greys = self.grey[own][is_shared], other.grey[theirs][is_shared]
         if not is_shared.any() or min(map(np.ptp, greys)) == 0:

@@ -118,7 +118,9 @@ def findings_from_arrays(arrays: dict[str, np.ndarray]) -> tuple[Finding, ...]:
     points = np.split(arrays["points"].reshape(-1, 3), arrays["sizes"].astype(int).cumsum()[:-1])
     errors = [1 / float(each) if each else np.inf for each in arrays["precisions"]]
     kinds = map(Kind, arrays["kinds"].astype(int).tolist())
-    return tuple(map(Finding, points, kinds, errors, arrays["images"].astype(int).tolist()))
+    return tuple(
+        map(Finding, points, kinds, errors, arrays["images"].astype(int).tolist(), strict=True)
+    )
 
 
 def stretch_findings(findings: Iterable[Finding], factor: float) -> tuple[Finding, ...]:

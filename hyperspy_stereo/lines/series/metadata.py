@@ -4,21 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from hyperspy_stereo.runtime.provenance import stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
-Value = TypeVar("Value")
 Numbers = Sequence[float]
 Integers = Sequence[int]
 Texts = Sequence[str]
 Flags = Sequence[bool]
 
 
-class Entry(Generic[Value]):
+class Entry[Value]:
     """An attribute that reads the entry of its name, or gives a default where that is absent.
 
     Its `meaning` is its row in the manual's page on metadata.

@@ -36,8 +36,8 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
         raise ValueError(f"n_rows is the number of incidences to show; {n_rows!r} was given.")
     # The outermost rows show little.
     margin = int(len(match.angles) >= n_rows + 2)
-    rows = np.linspace(margin, len(match.angles) - 1 - margin, n_rows)
-    rows = np.unique(np.rint(rows).astype(int))
+    evenly_spaced = np.linspace(margin, len(match.angles) - 1 - margin, n_rows)
+    rows = np.unique(np.rint(evenly_spaced).astype(int))
     if figure is None:
         import matplotlib.pyplot as plt
 

@@ -101,7 +101,9 @@ def carry(source, sliced, taken: tuple) -> None:
     if node.has_item("response"):
         write(sliced, DISC, response=np.asarray(node.response)[pattern].copy())
     follow_crop(source.data, sliced.data, taken)
-    mark_derived(source, sliced, is_cropped=not all(map(_spans, scan, source.data.shape)))
+    mark_derived(
+        source, sliced, is_cropped=not all(map(_spans, scan, source.data.shape, strict=False))
+    )
 
 
 def _spans(index: slice | int, size: int) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import dask
 import numpy as np
@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from dask.array import Array
     from scipy.sparse import csr_array
 
-Result = TypeVar("Result")
 Repairs = tuple[np.ndarray, np.ndarray, np.ndarray]
 
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
@@ -237,7 +236,7 @@ class DiscFrames:
             blocks = list(zip(areas, dask.compute(*results), strict=True))
             keep(self.stack, KeptDisc(assembled(blocks), self.reader, has_spikes=True))
 
-    def remembered(self, kind: str, settings: tuple, make: Callable[[], Result]) -> Result:
+    def remembered[Result](self, kind: str, settings: tuple, make: Callable[[], Result]) -> Result:
         """Return what `make` does; with a kept disc, it runs only once for the same `settings`."""
         kept = kept_disc(self.stack)
         if kept is None:

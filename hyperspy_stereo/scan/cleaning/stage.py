@@ -66,7 +66,7 @@ def clean_scan(
     given_bad = bad.copy()
     notes: list[str] = []
     dark, ceiling = 0.0, None
-    if survey is not None:
+    if survey is not None and stuck is not None:
         _warn_of_saturation(survey, notes)
         bad |= stuck
         limit = survey.reader.ceiling

@@ -152,7 +152,9 @@ def search_along_band(
         leans = centres[centre] * scales[scale] * pattern.rad_per_px
         angles = np.column_stack([tilts[tilt], leans, np.full(len(leans), azimuth)])
         matrices = Rotation.from_euler("xyz", angles).as_matrix() @ start
-        candidates += map(Candidate, matrices, scales[scale], scores[tilt, scale, centre])
+        candidates += map(
+            Candidate, matrices, scales[scale], scores[tilt, scale, centre], strict=True
+        )
     return candidates
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 import numpy as np
 
@@ -22,8 +21,6 @@ from hyperspy_stereo.scan.indexing.search import (
     is_usual_scale,
     search_along_band,
 )
-
-Oriented = TypeVar("Oriented", Candidate, Fit)
 
 MAX_BANDS = 2
 DISTINCT_DEG = 3.0  # orientations that differ by more are rivals
@@ -279,7 +276,7 @@ def significance(pattern: Pattern, better: Fit, worse: Fit) -> float:
     return float(gain.sum() / (2 * np.linalg.norm(errors) + 1e-30))
 
 
-def add_distinct(
+def add_distinct[Oriented: (Candidate, Fit)](
     chosen: list[Oriented],
     offered: Iterable[Oriented],
     count: int,

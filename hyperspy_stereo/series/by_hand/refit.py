@@ -153,7 +153,7 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     points = posed.points_of(network)
     stretches = _split_at_nodes(network)
     geometry = refit_lines(
-        list(map(PosedImage.as_recorded, posed.images, record.names)),
+        list(map(PosedImage.as_recorded, posed.images, record.names, strict=True)),
         np.array([image.camera for image in posed.images]),
         posed.groups,
         posed.faces,

@@ -61,7 +61,7 @@ def register_again(
         for size, angle in zip(pixel_sizes, metadata.image_rotation, strict=True)
     ]
     with collect_doubts():  # the series has given them
-        calibrated = list(map(open_row, signals, rows))
+        calibrated = list(map(open_row, signals, rows, strict=True))
     azimuths = series.azimuths + metadata.image_rotation
     of_images: dict[str, Any] = {
         "scans": calibrated,

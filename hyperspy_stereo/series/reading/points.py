@@ -138,7 +138,7 @@ def check_marks(pair: Any, first_shape: Sequence[int], other_shape: Sequence[int
     """Return two lists of points as marks, or raise ValueError if they cannot place an image."""
     try:
         positions = np.array(pair, float)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         positions = np.zeros(0)
     if positions.ndim != 3 or positions.shape[::2] != (2, 2) or positions.shape[1] < MIN_MARKS:
         raise ValueError(

@@ -262,7 +262,7 @@ def _twist_of_faces(
         for crossing in np.flatnonzero(np.diff(foil.contains(points))):
             x0, y0, z0 = points[crossing]
             screw = line.burgers[2] * np.sign(points[crossing + 1, 2] - z0)
-            below, dy, dx = np.ix_(*map(np.float32, (np.abs(z - z0), y - y0, x - x0)))
+            below, dy, dx = _open_grid(np.abs(z - z0), y - y0, x - x0)
             distance = np.sqrt(dx**2 + dy**2 + below**2 + COARSE_CORE_NM**2)
             rotation = (-screw / (2 * np.pi) * (g[1] * dx - g[0] * dy)).astype(np.float32)
             strain += rotation / (distance * (distance + below))
@@ -318,7 +318,7 @@ def add_misfit(
     x0, y0, z0 = inclusion.centre
     extent = INCLUSION_RANGE_RADII * inclusion.radius
     cut_x, cut_y, cut_z = box_around(inclusion.centre, extent, x, y, z)
-    dz, dy, dx = np.ix_(*map(np.float32, (z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)))
+    dz, dy, dx = _open_grid(z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)
     squared_radii = (dx**2 + dy**2 + dz**2) / np.float32(inclusion.radius**2)
     squared_radii = squared_radii.clip(1, INCLUSION_RANGE_RADII**2)
     # Less its value at the end of the range, so that the field has no step there.
@@ -342,3 +342,7 @@ def map_emptiness(
         overlap = np.minimum(dz + height / 2, half_chord) - np.maximum(dz - height / 2, -half_chord)
         emptiness[cut_z, cut_y, cut_x] += inclusion.emptiness * overlap.clip(0) / height
     return emptiness.clip(max=1)
+
+
+def _open_grid(*axes: np.ndarray) -> tuple[np.ndarray, ...]:
+    return np.ix_(*(axis.astype(np.float32) for axis in axes))

@@ -59,7 +59,8 @@ def calibrate(network: ResidualUNet, settings: ImageSettings, particles: int = 2
     for way, found_parts in parts.items():
         fitted, left_out = found_parts[::2], found_parts[1::2]
         evidence, right = (np.concatenate(each) for each in zip(*fitted, strict=True))
-        model = LogisticRegression(C=100, fit_intercept=False, max_iter=500).fit(evidence, right)
+        model = LogisticRegression(alpha=0.01, fit_intercept=False, max_iter=500)
+        model.fit(evidence, right)
         result[way] = model.coef_[0].round(4).tolist()
         evidence, right = (np.concatenate(each) for each in zip(*left_out, strict=True))
         errors.append(reliability_of(model.predict_proba(evidence)[:, 1], right).error)

@@ -6,12 +6,9 @@ import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
-
-Task = TypeVar("Task")
-Result = TypeVar("Result")
 
 
 def table(
@@ -57,7 +54,7 @@ def mean_scores(rows: Iterable[Mapping[str, float]]) -> dict[str, float]:
     return result
 
 
-def in_processes(
+def in_processes[Task, Result](
     function: Callable[[Task], Result], tasks: Iterable[Task], workers: int = 2
 ) -> list[Result]:
     """Call a function for each task, in fresh processes of one thread each."""

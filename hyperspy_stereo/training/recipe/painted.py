@@ -125,7 +125,7 @@ def _roughness(image: np.ndarray) -> float:
 def _curves(side: int, walls: list[Wall], rng: np.random.Generator) -> list[np.ndarray]:
     """Curves of a scene: none, one or two, or many of a few kinds."""
     draw = rng.random()
-    angle = rng.choice([rng.uniform(0, np.pi), 0.0], p=[0.93, 0.07])
+    angle = float(rng.choice([rng.uniform(0, np.pi), 0.0], p=[0.93, 0.07]))
     if draw < 0.05:
         return []
     if draw < 0.25:

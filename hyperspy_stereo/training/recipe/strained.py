@@ -71,9 +71,9 @@ def strained_scene(seed: int, side: int = 256, subject: str | None = None) -> Sc
     style = replace(
         random_style(rng, dark_field=False),
         contrast=contrast,
-        black_white=rng.choice([0.0, rng.uniform(0, 0.5)]),
+        black_white=float(rng.choice([0.0, rng.uniform(0, 0.5)])),
         double=0.0,
-        oscillation=rng.choice([0.0, rng.uniform(0, 0.5)]),
+        oscillation=float(rng.choice([0.0, rng.uniform(0, 0.5)])),
         shift=0.0,
         variety=rng.uniform(0, 0.5),
     )

@@ -257,7 +257,7 @@ def _dots(canvas: Canvas) -> None:
 def _streaks(canvas: Canvas) -> None:
     """Charging and curtaining: broad faint bands along one direction, different in each view."""
     rng, side = canvas.rng, canvas.side
-    angle = rng.choice([0.0, np.pi / 2, rng.uniform(0, np.pi)])
+    angle = float(rng.choice([0.0, np.pi / 2, rng.uniform(0, np.pi)]))
     for view in (0, 1):
         gap = canvas.distance(angle + np.pi / 2, rng.uniform(-0.5, 0.5) * side, 0)[view]
         width = np.exp(rng.uniform(np.log(4), np.log(40)))
@@ -315,7 +315,7 @@ def thin_boundary(canvas: Canvas, angle: float) -> list[Wall]:
         wall = (angle + rng.normal(0, 0.02), rng.uniform(-0.5, 0.5) * canvas.side, 0.0)
         width = np.exp(rng.uniform(np.log(0.8), np.log(4)))
         depth = np.exp(rng.uniform(np.log(0.08), np.log(0.8)))
-        kind = rng.choice(["dark", "bright", "black-white"], p=[0.7, 0.12, 0.18])
+        kind = str(rng.choice(["dark", "bright", "black-white"], p=[0.7, 0.12, 0.18]))
         rough = _rough(canvas, rng.uniform(0.2, 2.5)) if rng.random() < 0.3 else 0
         step, z = rng.normal(0, 0.15) * rng.integers(0, 2), rng.uniform(-1, 1)
         mottle = 1 + rng.uniform(0, 0.5) * smooth_field(canvas.side, 12, rng)
@@ -486,7 +486,7 @@ def paint_slip_traces(canvas: Canvas) -> None:
     """Paint slip traces and scratches: straight thin marks on the faces, often parallel sets."""
     rng, side = canvas.rng, canvas.side
     for _ in range(rng.integers(1, 3)):
-        angle, kind = rng.uniform(0, np.pi), rng.choice(["dark", "bright", "black-white"])
+        angle, kind = rng.uniform(0, np.pi), str(rng.choice(["dark", "bright", "black-white"]))
         width = np.exp(rng.uniform(np.log(0.7), np.log(2.5)))
         depth = np.exp(rng.uniform(np.log(0.05), np.log(0.5)))
         for _ in range(rng.integers(1, 9)):

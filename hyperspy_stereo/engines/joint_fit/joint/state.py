@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TypeVar
 
 import numpy as np
 
@@ -31,9 +30,6 @@ from hyperspy_stereo.engines.refinement.misfit import Fit, Window
 from hyperspy_stereo.engines.refinement.objective import imaging_cost
 from hyperspy_stereo.engines.refinement.rays import Rays
 from hyperspy_stereo.runtime.threads import in_threads
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 WINDOW_NM = 16.0  # around a line, within which it has most of its contrast
 
@@ -137,7 +133,7 @@ class JointState:
             windows.append(ScanWindow(number, scan, window, pooling))
         return windows
 
-    def side_by_side(
+    def side_by_side[Item, Result](
         self, function: Callable[[JointState, Item], Result], items: Iterable[Item]
     ) -> list[Result]:
         """Apply a function to this state and each item, in threads.

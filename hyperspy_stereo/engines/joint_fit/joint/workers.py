@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from hyperspy_stereo.engines.joint_fit.joint.state import JointState, Simulation
@@ -15,16 +15,13 @@ from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.runtime.cluster import active_client, map_with_shared, share
 from hyperspy_stereo.runtime.threads import one_blas_thread
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
-
 MIN_WORKERS, MIN_ITEMS = 4, 32  # with fewer, sending the state takes longer than threads lose
 
 # The volumes of the U-Net are the largest part of a state, and do not change.
 _shared_cores: WeakKeyDictionary[ScanCores, Any] = WeakKeyDictionary()
 
 
-def on_workers(
+def on_workers[Item, Result](
     state: JointState, function: Callable[[JointState, Item], Result], items: Sequence[Item]
 ) -> list[Result]:
     """Return the same as `JointState.side_by_side`, from the workers if that pays."""

@@ -80,7 +80,7 @@ class _Problem:
         xy = scan_positions(views.shape, views.step)[views.is_fitted]
         self._xy = np.random.default_rng(0).permutation(xy)[:MAX_POINTS]
         self._centre = np.append(xy.mean(axis=0), faces.middle(xy).mean())
-        self._textures = list(map(_fine_textures, scans, images))
+        self._textures = list(map(_fine_textures, scans, images, strict=True))
         self._n_unknowns = 2 * N_PLANE + N_POSE * (len(scans) - 1)
         # On planes, positions are affine in x and y, and nearly linear in the unknowns.
         self._basis = faces.basis(self._xy)[:, :N_PLANE]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 
@@ -36,7 +36,6 @@ from hyperspy_stereo.engines.refinement.views import BandViews
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.record import Series
 
-Stored = TypeVar("Stored", BandViews, Faces, Foil, Pose, Row)
 IMAGE_SETTINGS = ("direction_step", "detector", "expected_gain")
 N_FACE_SAMPLES = 9  # along each side, at which a slab is fitted to the faces
 
@@ -193,7 +192,9 @@ class StoredFit:
     def _is_relaxed(self) -> bool:
         return bool(self.arrays["is_relaxed"])
 
-    def _restore(self, kind: type[Stored], prefix: str) -> Stored:
+    def _restore[Stored: (BandViews, Faces, Foil, Pose, Row)](
+        self, kind: type[Stored], prefix: str
+    ) -> Stored:
         names = [f"{prefix}_{each.name}" for each in fields(kind)]
         stored = [self.arrays[name] for name in names if name in self.arrays]  # later ones may lack
         values: list[Any] = [each if each.ndim else each.item() for each in stored]
@@ -203,7 +204,9 @@ class StoredFit:
         return VectorSet(restore_orientation(prefix, self.arrays))
 
 
-def _arrays_of(prefix: str, part: Stored) -> dict[str, np.ndarray]:
+def _arrays_of[Stored: (BandViews, Faces, Foil, Pose, Row)](
+    prefix: str, part: Stored
+) -> dict[str, np.ndarray]:
     return {f"{prefix}_{each.name}": np.asarray(getattr(part, each.name)) for each in fields(part)}
 
 

@@ -151,7 +151,7 @@ def _find_objection(
         return Objection(cause, bool(remaining_error <= MAX_CONFIRMING_ERROR_DEG))
 
     # Mistaken verdicts and partials also contradict the indices, so the lines alone refute none.
-    are_families = all(map(_is_name_of_family, notes.g, families))
+    are_families = all(map(_is_name_of_family, notes.g, families, strict=True))
     for first, second in combinations(range(len(notes)), 2):
         is_same = any(np.array_equal(notes.g[first], sign * notes.g[second]) for sign in (1, -1))
         can_differ = is_same and len(families[first]) > 1

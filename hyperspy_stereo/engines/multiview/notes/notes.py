@@ -273,5 +273,5 @@ def _as_numbers(entry: Any) -> np.ndarray:
     """Return the numbers of an entry, and none if it contains anything else."""
     try:
         return np.asarray(entry, float).ravel()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return np.empty(0)

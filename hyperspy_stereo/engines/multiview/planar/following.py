@@ -234,4 +234,4 @@ class _Claims:
 
     def _pixels(self, positions: np.ndarray) -> np.ndarray:
         x, y = np.rint(positions).astype(int).reshape(-1, 2).T
-        return np.ravel_multi_index((y, x), self._is_claimed.shape, mode="clip")
+        return np.asarray(np.ravel_multi_index((y, x), self._is_claimed.shape, mode="clip"))

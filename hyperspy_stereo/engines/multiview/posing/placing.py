@@ -128,7 +128,7 @@ def _place_around(
             resect(views[one], lines, rotations[notes_of[other]]),
             resect(views[other], lines, rotations[notes_of[one]]),
         )
-        if all(map(_is_clearly_better, exchanged, as_given)):
+        if all(map(_is_clearly_better, exchanged, as_given, strict=True)):
             resections[one], resections[other] = exchanged
             notes_of[[one, other]] = notes_of[[other, one]]
 

@@ -136,7 +136,9 @@ class FlatViews:
         self._centred[:, :, 3] = [view.size / 2 for view in views]
         self.rough_shifts = None
         if anchors is not None:
-            self.rough_shifts = np.array(list(map(back_project, self._centred, anchors)))[:, :2]
+            self.rough_shifts = np.array(
+                list(map(back_project, self._centred, anchors, strict=True))
+            )[:, :2]
         self.parallax = np.linalg.solve(rotations[:, :2, :2], rotations[:, :2, 2:])[..., 0]
         self.radius = int(0.55 * max(view.size.max() for view in views) / cell) + 2
         visibility = np.where(groups[:, None] == groups, SAME_G_VISIBILITY, OTHER_G_VISIBILITY)

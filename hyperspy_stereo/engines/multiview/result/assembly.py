@@ -227,7 +227,9 @@ def judge_on_images(
     points = working_pixel * resampled.points
     stacked = Polylines(lines)
     indices = stacked.split(np.arange(len(stacked.points)))
-    steps = np.concatenate(list(map(interpolate_along, lines, indices, resampled.split(points))))
+    steps = np.concatenate(
+        list(map(interpolate_along, lines, indices, resampled.split(points), strict=True))
+    )
     nearest = np.rint(steps).astype(int)
     positions = project_points(recordings.poses, points) + offsets[nearest]
     detection = visibility[nearest]

@@ -111,7 +111,7 @@ def sort_lines(
     doubt = np.sum(fractions * doubts, axis=0)
     on_plane = np.zeros(len(doubt))
     if planes is not None:
-        of_views = np.array(list(map(nearest_values, planes, crests)), float)
+        of_views = np.array(list(map(nearest_values, planes, crests, strict=True)), float)
         on_plane = np.sum(fractions * of_views.clip(-MAX_LOG_ODDS, MAX_LOG_ODDS), axis=0)
     credit = _credit_inclined_lines(lines, geometry.confidence, kinds, fractions, on_plane)
 

@@ -94,7 +94,7 @@ def survey_views(
     if not keeps_look_alikes:
         outlines = [[project(each, sheet.outline) for sheet in sheets] for each in geometry.cameras]
         seams = find_seams(geometry)
-        suspicions = list(map(Suspicion.of_features, features, seams, outlines))
+        suspicions = list(map(Suspicion.of_features, features, seams, outlines, strict=True))
         of_particles = [project(geometry.cameras, ring.points) for ring in particles]
         suspicions = _explain(suspicions, of_particles, Kind.PARTICLE)
     for view, of_view in enumerate(classified):
@@ -102,7 +102,7 @@ def survey_views(
     suspicions = _explain(suspicions, paths)
     kept, aside = sort_lines(geometry, suspicions, [each.plane for each in features])
     suspicions = _explain(suspicions, [project(geometry.cameras, each.points) for each in aside])
-    views, curves = zip(*map(sort_curves, geometry.views, suspicions), strict=True)
+    views, curves = zip(*map(sort_curves, geometry.views, suspicions, strict=True), strict=True)
     explained, counted = measure_coverage(views, kept.cameras, kept.faces, Polylines(kept.lines))
     on_loops = len(views) * sum(ring.confidence * ring.radius for ring in rings)
     coverage = (explained.sum() + on_loops) / max(counted.sum() + on_loops, 1)

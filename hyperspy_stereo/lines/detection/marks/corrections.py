@@ -297,7 +297,7 @@ def _find_retraced(line: np.ndarray, others: np.ndarray, working_pixel: float) -
 def _check_positions(positions: Sequence[ArrayLike]) -> np.ndarray:
     try:
         array = np.array(positions, float)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         array = np.array(np.nan)
     if len(positions) and (array.shape[1:] != (2,) or not np.isfinite(array).all()):
         raise ValueError(f"Each position is (x, y) in px of the image, and {positions} was given.")

@@ -53,8 +53,8 @@ def draft_notes(folder: Path, is_final: bool = False) -> list[NotesRow]:
             paths.append(path)
     tilts = read_stages(frames)
     paired = pair_patterns(
-        list(map(Recording, paths, tilts)),
-        list(map(Recording, patterns, read_stages(list(patterns.values())))),
+        list(map(Recording, paths, tilts, strict=True)),
+        list(map(Recording, patterns, read_stages(list(patterns.values())), strict=True)),
     )
     for index, (tilt, pattern) in enumerate(zip(tilts, paired, strict=True)):
         alpha, beta = (None if np.isnan(angle) else float(angle) for angle in tilt)
