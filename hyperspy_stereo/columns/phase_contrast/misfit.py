@@ -220,7 +220,7 @@ class WaveMisfit:
         # The penalty is the slope of Occam's factor, half the log-determinant of the columns'
         # normal matrix, estimated from one random draw of their errors.
         own = len(values) - len(self.expected)
-        root = linalg.cholesky(self._equations(values)[0][:own, :own])
+        root, _ = _factorise(self._equations(values)[0][:own, :own])
         error = np.zeros(len(values))
         error[:own] = linalg.solve_triangular(root, np.random.default_rng(0).choice([-1, 1], own))
 
@@ -258,7 +258,7 @@ class WaveMisfit:
     def step(self, values: np.ndarray) -> np.ndarray:
         """Better values, by a Gauss-Newton step that is shortened until it helps."""
         normal, gradient = self._equations(values)
-        change, cost = linalg.cho_solve(linalg.cho_factor(normal), gradient), self.cost(values)
+        change, cost = linalg.cho_solve(_factorise(normal), gradient), self.cost(values)
         change[: self.all] = np.clip(change[: self.all], -3, 3)
         for share in (1, 0.5, 0.2):
             tried = values + share * change
@@ -270,16 +270,17 @@ class WaveMisfit:
     def of_counts(self, values: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Inverse covariance of the counts whatever all else is: by the image, and assumed."""
         normal, n = self._equations(values)[0], self.counted
-        others = linalg.cho_solve(linalg.cho_factor(normal[n:, n:]), normal[n:, :n])
+        coupling = normal[n:, :n].toarray()
+        others = linalg.cho_solve(_factorise(normal[n:, n:]), coupling)
         assumed = self.smooth.toarray()
-        return normal[:n, :n] - normal[:n, n:] @ others - assumed, assumed
+        return normal[:n, :n].toarray() - coupling.T @ others - assumed, assumed
 
     def slopes_by_length(self, values: np.ndarray) -> sparse.csc_array:
         """Return how the image changes with an atom in each counted column, (pixels, counted)."""
         steps = Imaging(*(np.array(self.doubt) / 100).tolist())
         return self.model.derivatives(*self.unpacked(values), steps)[0][:, : self.counted]
 
-    def _equations(self, values: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    def _equations(self, values: np.ndarray) -> tuple[sparse.csc_array, np.ndarray]:
         """The normal equations of a step."""
         doubt, image = np.array(self.doubt), self.image(values)
         own, shared = self.model.derivatives(
@@ -289,9 +290,16 @@ class WaveMisfit:
         own = sparse.diags_array(weight) @ (own @ self.to_columns)
         shared, rest = weight[:, None] * shared * doubt, weight * (self.observed - image)
         mixed = own.T @ shared
-        normal = np.block([[(own.T @ own).toarray(), mixed], [mixed.T, shared.T @ shared]])
+        normal = sparse.block_array(
+            [[own.T @ own, mixed], [mixed.T, shared.T @ shared]], format="csc"
+        )
         gradient = np.r_[own.T @ rest, rest @ shared] - self.prior @ values - self.penalty
         return normal + self.prior, gradient
+
+
+def _factorise(normal: sparse.csc_array) -> tuple[np.ndarray, bool]:
+    """Return what ``cho_factor`` does, in the memory of a single dense matrix."""
+    return linalg.cho_factor(normal.toarray(order="F"), overwrite_a=True)
 
 
 def _power_of_columns(image: np.ndarray) -> float:

@@ -92,14 +92,15 @@ def lines_from_cores(
     tally = defaultdict(lambda: np.zeros(2), {reason: np.zeros(2) for reason in reasons})
     lines, rings = [], []
     loops = find_loops(cores, LOOP_CONFIDENCE_FACTOR * min_confidence)
+    tolerance = RIGHT_DEPTH * cores.thickness / cores.bin_depth
     for loop in loops:
         circumference = np.pi * loop.diameter * voxel_size
         if circumference < min_length or loop.may_be_inclusion:
             tally[TOO_SMALL] += 1, circumference
         else:
-            rings.append(_ring_of(loop, cores, tan_angle))
+            rings.append(_ring_of(loop, tan_angle / cores.bin_depth, tolerance))
             tally[CONFIRMED] += len(rings[-1].voxels), circumference
-    for line in _traced_lines(cores, tan_angle):
+    for line in _traced_lines(cores, tan_angle, tolerance):
         if any(loop.covers(line.voxels) for loop in loops):
             continue
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
@@ -145,9 +146,9 @@ def lines_from_cores(
     return network, allow_for_aberration(quality, cores, convergence_angle)
 
 
-def _ring_of(loop: Loop, cores: CoreVolume, tan_angle: float) -> _Line:
-    voxels = loop.ring(tan_angle / cores.bin_depth)
-    right = loop.probability_within(RIGHT_DEPTH * cores.thickness / cores.bin_depth)
+def _ring_of(loop: Loop, bins_per_px: float, tolerance: float) -> _Line:
+    voxels = loop.ring(bins_per_px)
+    right = loop.probability_within(tolerance)
     values = loop.sigma, loop.probability, right, True, np.inf
     return _Line(voxels, *(np.full(len(voxels), value) for value in values))
 
@@ -161,13 +162,12 @@ def _clutter_at(voxels: np.ndarray, cores: CoreVolume) -> np.ndarray:
     return ndimage.map_coordinates(clutter, voxels.T[1::-1], order=0, mode="nearest")
 
 
-def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
-    """Return all lines of a volume, however short or faint."""
+def _traced_lines(cores: CoreVolume, tan_angle: float, tolerance: float) -> list[_Line]:
+    """Return all lines of a volume, however short or faint; `tolerance` is in bins."""
     directions, bins_per_px = directions_of(cores, tan_angle), tan_angle / cores.bin_depth
     paths = _whole_paths(cores, directions, bins_per_px)
     by_both = _shown_by_both_halves(cores)
     from_edge = ndimage.distance_transform_edt(np.pad(cores.searched, 1))[1:-1, 1:-1]
-    tolerance = RIGHT_DEPTH * cores.thickness / cores.bin_depth
     lines = []
     for xy, shared in zip(paths, linking.is_shared(paths), strict=True):
         is_closed = len(xy) > MIN_LOOP_POINTS and np.hypot(*(xy[0] - xy[-1])) < CLOSED_PX

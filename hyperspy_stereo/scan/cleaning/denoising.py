@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterator
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -65,8 +65,18 @@ def denoise_patterns(stack: NDArray | Array, gain: float, camera: Camera) -> Arr
         tiles = da.rechunk(stack, chunks)
     margins = {axis: TILE_MARGIN if len(sides[axis]) > 1 else 0 for axis in (0, 1)}
     meta = np.empty((0, 0, 0, 0), np.float32)
-    denoise = partial(denoise_tile, gain=gain, camera=camera)
+    denoise = partial(_denoise_block, gain=gain, camera=camera, n_tiles=tiles.numblocks[:2])
     return da.map_overlap(denoise, tiles, depth=margins, boundary="none", meta=meta)
+
+
+def _denoise_block(
+    tile: NDArray, gain: float, camera: Camera, n_tiles: tuple[int, int], block_id: tuple[int, ...]
+) -> NDArray:
+    rows, columns = (
+        slice(TILE_MARGIN if index > 0 else 0, -TILE_MARGIN if index < count - 1 else None)
+        for index, count in zip(block_id[:2], n_tiles, strict=True)
+    )
+    return denoise_tile(tile, gain, camera, (rows, columns))
 
 
 def expected_seconds(shape: tuple[int, ...]) -> float:
@@ -88,8 +98,10 @@ def _tile_sides(size: int, side: int) -> tuple[int, ...]:
     return tuple(len(part) for part in np.array_split(np.arange(size), count))
 
 
-def denoise_tile(tile: NDArray, gain: float, camera: Camera) -> NDArray:
-    """Return the expected value of every pixel of some patterns (Ny, Nx, H, W)."""
+def denoise_tile(
+    tile: NDArray, gain: float, camera: Camera, inner: tuple[slice, slice] = np.s_[:, :]
+) -> NDArray:
+    """Return patterns (Ny, Nx, H, W) with the expected value of every pixel of the `inner` ones."""
     if not np.isfinite(tile.sum(dtype=float)):
         raise ValueError(
             "the scan contains pixels that are NaN or infinite: replace them first, for example "
@@ -99,16 +111,18 @@ def denoise_tile(tile: NDArray, gain: float, camera: Camera) -> NDArray:
     is_lit = np.asarray(tile.any(axis=(2, 3)) & counts.any(axis=(2, 3)))
     if is_lit.any() and np.median(counts.sum(axis=(2, 3))[is_lit]) < MIN_ELECTRONS * gain:
         is_lit[:] = True
-    if is_lit.sum() < MIN_POSITIONS:
+    is_wanted = np.zeros_like(is_lit)
+    is_wanted[inner] = is_lit[inner]
+    if is_lit.sum() < MIN_POSITIONS or not is_wanted.any():
         return tile.astype(np.float32)
     patterns = counts[is_lit] / np.float32(gain)
     del counts
-    positions = np.argwhere(is_lit)
+    positions, wanted = np.argwhere(is_lit), np.flatnonzero(is_wanted[is_lit])
 
-    noise_level, weights = _learn_mixtures(patterns, positions, camera.spread)
+    noise_level, weights = _learn_mixtures(patterns, positions, wanted, camera.spread)
     result = tile.astype(np.float32)
-    for rows, estimates, classes in _estimates_by_strip(patterns, positions, noise_level):
-        result[is_lit, rows] = gain * _mix(estimates, classes, weights) + camera.dark_level
+    for rows, estimates, classes in _estimates_by_strip(patterns, positions, wanted, noise_level):
+        result[is_wanted, rows] = gain * _mix(estimates, classes, weights) + camera.dark_level
     return result
 
 
@@ -119,15 +133,16 @@ def _part_of_electrons(patterns: NDArray, spread: float) -> NDArray:
         variance = INPUT_FRACTION * (1 - INPUT_FRACTION) * np.maximum(patterns, 0)
         noise = _blur(rng.standard_normal(patterns.shape, np.float32), spread)
         return INPUT_FRACTION * patterns + np.sqrt(variance) * noise / noise.std(axis=0)
-    part = np.empty_like(patterns)
-    for index, pattern in enumerate(patterns):
-        electrons = np.rint(np.maximum(pattern, 0)).astype(np.int64)
-        part[index] = rng.binomial(electrons, INPUT_FRACTION)
-        part[index] += INPUT_FRACTION * (pattern - electrons)
+    electrons = np.rint(np.maximum(patterns, 0))
+    part = INPUT_FRACTION * (patterns - electrons)
+    is_hit = electrons > 0
+    part[is_hit] += rng.binomial(electrons[is_hit].astype(np.int64), INPUT_FRACTION)
     return part
 
 
-def _learn_mixtures(patterns: NDArray, positions: NDArray, spread: float) -> tuple[float, NDArray]:
+def _learn_mixtures(
+    patterns: NDArray, positions: NDArray, wanted: NDArray, spread: float
+) -> tuple[float, NDArray]:
     """Return the power of the strongest component of noise, and the weights for each class."""
     part = _part_of_electrons(patterns, spread)
     # A part differs from its fraction of the whole by counting noise alone.
@@ -136,9 +151,10 @@ def _learn_mixtures(patterns: NDArray, positions: NDArray, spread: float) -> tup
 
     products = np.zeros((N_CLASSES, N_ESTIMATES, N_ESTIMATES))
     counts = np.zeros(N_CLASSES)
-    strips = _estimates_by_strip(part, positions, noise_level, INPUT_FRACTION)
+    strips = _estimates_by_strip(part, positions, wanted, noise_level, INPUT_FRACTION)
     for rows, estimates, classes in strips:
-        target = (patterns[:, rows] - part[:, rows]) * (INPUT_FRACTION / (1 - INPUT_FRACTION))
+        other_part = patterns[wanted, rows] - part[wanted, rows]
+        target = other_part * (INPUT_FRACTION / (1 - INPUT_FRACTION))
         flat = estimates.reshape(N_ESTIMATES, -1)
         _add_products(flat, target.ravel(), classes.ravel(), products, counts)
 
@@ -151,11 +167,16 @@ def _learn_mixtures(patterns: NDArray, positions: NDArray, spread: float) -> tup
 
 
 def _estimates_by_strip(
-    patterns: NDArray, positions: NDArray, noise_level: float, fraction: float = 1.0
+    patterns: NDArray,
+    positions: NDArray,
+    wanted: NDArray,
+    noise_level: float,
+    fraction: float = 1.0,
 ) -> Iterator[tuple[slice, NDArray, NDArray]]:
-    """Yield h rows of the detector, estimates (E, N, h, W) of them, and the class of each pixel.
+    """Yield h rows of the detector, estimates (E, n, h, W) of them, and the class of each pixel.
 
     `patterns` (N, H, W) are that `fraction` of the electrons recorded at `positions` (N, 2).
+    All of them inform the estimates, which are made for the `wanted` ones (n,).
     """
     mean = patterns.mean(axis=0)
     power, maps = linalg.eigh(_gram_matrix(patterns, mean), driver="evd")
@@ -163,7 +184,9 @@ def _estimates_by_strip(
     power, maps = power[significant], maps[:, significant]
     signal_fraction = 1 - noise_level / power
     scores = maps * np.sqrt(power * signal_fraction)
-    near_weights, wide_weights = _weights_of_neighbours(positions, scores)
+    near_weights, wide_weights = (
+        each[wanted] for each in _weights_of_neighbours(positions, scores)
+    )
 
     near = np.tensordot(near_weights, patterns, 1)
     wide = np.tensordot(wide_weights, patterns, 1)
@@ -173,21 +196,22 @@ def _estimates_by_strip(
     loadings[:-1] *= np.sqrt(signal_fraction)[:, None, None]
     near_maps = near_weights @ maps
     for rows in _strips(mean.shape):
-        estimates = np.empty((N_ESTIMATES, *patterns[:, rows].shape), np.float32)
+        estimates = np.empty((N_ESTIMATES, *near[:, rows].shape), np.float32)
         estimates[0] = wide[:, rows]
         estimates[1] = blurred_wide = _blur(wide, FINE_BLUR_PX, rows)
         estimates[2] = near[:, rows]
         estimates[3] = blurred_near = _blur(near, FINE_BLUR_PX, rows)
         estimates[4] = _blur(near, COARSE_BLUR_PX, rows)
-        estimates[5] = np.tensordot(maps, loadings[:, rows], 1)
+        estimates[5] = np.tensordot(maps[wanted], loadings[:, rows], 1)
         estimates[6] = np.tensordot(near_maps, loadings[:, rows], 1)
         estimates[7] = np.tensordot(near_maps, _blur(loadings, FINE_BLUR_PX, rows), 1)
         estimates[8] = mean[rows]
-        estimates[9] = patterns[:, rows]
+        estimates[9] = patterns[wanted, rows]
 
         brightness = (blurred_near + blurred_wide) / (2 * fraction)
         variation = brightness.var(axis=0) / (np.abs(brightness.mean(axis=0)) + 1 / len(patterns))
-        classes = np.digitize(brightness, BRIGHTNESS_EDGES) * (len(VARIATION_EDGES) + 1)
+        levels = sum((brightness >= edge).view(np.uint8) for edge in BRIGHTNESS_EDGES)
+        classes = levels * (len(VARIATION_EDGES) + 1)
         yield rows, estimates, classes + np.digitize(variation, VARIATION_EDGES)
 
 
@@ -225,11 +249,16 @@ def _strips(shape: tuple[int, ...]) -> list[slice]:
 
 def _blur(patterns: NDArray, sigma: float, rows: slice = slice(None)) -> NDArray:
     """Return some rows of blurred patterns; products of matrices are faster than a filter."""
-    along_y, along_x = (
-        ndimage.gaussian_filter1d(np.eye(size, dtype=np.float32), sigma)
-        for size in patterns.shape[-2:]
-    )
-    return along_y[rows] @ patterns @ along_x
+    height, width = patterns.shape[-2:]
+    along_y = _blurring_matrix(height, sigma)[rows]
+    first, last = np.flatnonzero(along_y.any(axis=0))[[0, -1]]
+    strip = along_y[:, first : last + 1] @ patterns[..., first : last + 1, :]
+    return (strip.reshape(-1, width) @ _blurring_matrix(width, sigma)).reshape(strip.shape)
+
+
+@lru_cache(maxsize=8)
+def _blurring_matrix(size: int, sigma: float) -> NDArray:
+    return ndimage.gaussian_filter1d(np.eye(size, dtype=np.float32), sigma)
 
 
 @compiled(nogil=True, fastmath=True)
