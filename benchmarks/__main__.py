@@ -83,7 +83,6 @@ SUBJECTS = {
         "people-labels",
         "boxed-pictures",
         "oversampling",
-        "camera-frame",
         "areas",
         "marks",
         "lettering",

@@ -10,7 +10,7 @@ true F1 at depth differs by over 0.1, the better one is chosen by
 score     the similarity of the two halves, as topology_score() gives it
 F1        the F1 of the same halves, which ignores what is connected
 sigma     the median sigma of the whole result
-estimate  the F1 that the whole result estimates for itself, by which a ranking is ordered
+quality   the certainty of the whole result's lines, by which a ranking is ordered
 """
 
 from __future__ import annotations
@@ -63,14 +63,14 @@ def measure(views: StereoPair, truth: dict) -> dict[str, float]:
         "score": score.similarity,
         "F1": score.f1,
         "sigma": np.median(lines.sigma) if lines.n_lines else np.inf,
-        "estimate": np.nan_to_num(score.estimate),
+        "quality": np.nan_to_num(score._self_check.quality),
         "time": cost,
     }
 
 
 def count_right_choices(table: pd.DataFrame) -> pd.Series:
     """Return the number of unequal pairs, and the fraction that each figure ranks rightly."""
-    figures = table[["score", "F1"]].assign(sigma=-table.sigma, estimate=table.estimate)
+    figures = table[["score", "F1"]].assign(sigma=-table.sigma, quality=table.quality)
     choices = []
     for _, of_specimen in table.groupby(level=0):
         for worse, better in combinations(of_specimen.true.sort_values().index, 2):
@@ -111,7 +111,7 @@ def main() -> None:
     print(f"medians of {len(paths)} scans; {n_refused} of their conditions were refused")
     print(medians.to_string(float_format="{:.2f}".format))
     n_pairs, *fractions = count_right_choices(table)
-    names = "score", "F1", "sigma", "estimate"
+    names = "score", "F1", "sigma", "quality"
     listed = ", ".join(f"{name} {each:.2f}" for name, each in zip(names, fractions, strict=True))
     print(f"{n_pairs:.0f} pairs, ranked rightly: {listed}")
     print(f"kinder than the truth: {np.mean(table.score > table.true):.2f} of the scores")
