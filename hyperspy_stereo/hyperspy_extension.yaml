@@ -162,7 +162,7 @@ signals:
     dtype: real
     lazy: True
     module: hyperspy_stereo.signals.column_map
-# Panels; what draws them is registered when one is asked for (signals/_panel.py says why).
+# Panels; what draws them is registered when one is asked for.
 GUI:
   toolkeys:
     - hyperspy_stereo.StereoPair

@@ -68,7 +68,7 @@ ONE_SCAN = "10 independent ordinary scans"
 CHAIN = "the whole scan, by the chain"
 REFINED = "ten ordinary scans"
 EIGHT_IMAGES = "16 own foils"
-UNSEEN = "first measurement"
+HARD = "hard figures, without"
 TUNED = "after tuning on"
 STATED = "in the seven figures"
 
@@ -103,9 +103,7 @@ def cells_of_a_route(beginning: str, vectors: str) -> list[list[Cell]]:
 
 TOLERANCES = [RADIUS_PX, 100 * DEPTH_TOLERANCE]
 MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
-UNSEEN_FIGURES = [Cell(UNSEEN, "defects found"), Cell(UNSEEN, "agree")]
-# A test of version 0.9.0 on images that are not at hand, which the detailed results quote in prose.
-UNSEEN_VECTORS = [9, 64]
+HARD_VECTORS = [Cell(HARD, "agree"), Cell(HARD, "defects found", (1,))]
 UNSEEN_LENGTH = [percent("the default, twelve", "error")]
 MARKED = [percent("none", "false fraction"), percent("three", "false fraction")]
 WORST_FOIL = percent("irradiated lamellae", RECALL, 1)
@@ -131,7 +129,7 @@ REPEATED_CELLS = {
             [percent(SPECIMENS, UNSIGNED)],
         ],
         "at one depth": [[percent(CHAIN, BASELINE)]],
-        "measured tilt series": [MEASURED_SERIES + UNSEEN_VECTORS + UNSEEN_LENGTH + MARKED],
+        "measured tilt series": [MEASURED_SERIES + HARD_VECTORS + UNSEEN_LENGTH + MARKED],
     },
     SUMMARY: {
         "Recall is the fraction": [TOLERANCES],
@@ -149,14 +147,12 @@ REPEATED_CELLS = {
         "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
         "Expect false lines": [UNSEEN_LENGTH],
         "three marks": [[*MARKED, percent("three", "true length lost")]],
-        "six unseen": [UNSEEN_VECTORS],
-        "nine unseen": [[*UNSEEN_FIGURES, Cell(UNSEEN, "contradict")]],
-        "After tuning": [
+        "three hard figures": [[*HARD_VECTORS, Cell(HARD, "contradict")]],
+        "nine other figures": [
             [
-                Cell(TUNED, "defects found", (0,)),
+                Cell(TUNED, "defects found"),
                 Cell(TUNED, "agree"),
-                Cell("lines reported before", "result"),
-                Cell("lines reported after", "result"),
+                Cell(TUNED, "contradict"),
                 Cell("after tuning, with answers", "agree"),
             ]
         ],
