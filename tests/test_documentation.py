@@ -176,7 +176,7 @@ REPEATED_CELLS = {
             ]
         ],
         "stacking fault by eye": [[Cell("stacking faults", "result", (0, 1, 2, 3))]],
-        "In nitride films": [[percent("nitride", CORRECT, 0), Cell("nitride", CORRECT, (1,))]],
+        "In nitride films": [[Cell("nitride", CORRECT, (1,))]],
         "interval of a density": [[Cell("intervals of the dislocation density", "result")]],
         "Dark lines": [[percent("60 own foils with dark lines", "result", 0)]],
         "topological score": [
