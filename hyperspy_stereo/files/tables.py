@@ -59,15 +59,16 @@ def write_described_table(path: Path, table: pd.DataFrame, description: Mapping[
 
     So most rows may be deleted, and the last one marks a whole file.
     """
-    table = table.assign(units=as_text_cell(_to_inert_json(description["units"])[1:-1]))
+    units = as_text_cell(_to_inert_json(description["units"])[1:-1])
+    table = table.reset_index(drop=True).assign(units=units)
     if table.empty:
         table = table.reindex([0])
-    record = _to_inert_json(description)
-    rows = np.linspace(0, len(table) - 1, N_RECORDS).astype(int)
-    for number, start in enumerate(range(0, len(record), MAX_CELL_CHARACTERS), 1):
-        part = record[start : start + MAX_CELL_CHARACTERS]
-        table[RECORD if number == 1 else f"{RECORD}_{number}"] = ""
-        table.iloc[rows, -1] = part if number == 1 else CONTINUED + part
+    for row in np.linspace(0, len(table) - 1, N_RECORDS).astype(int):
+        record = _to_inert_json({**description, "end": int(row == len(table) - 1)})
+        for number, start in enumerate(range(0, len(record), MAX_CELL_CHARACTERS), 1):
+            part = record[start : start + MAX_CELL_CHARACTERS]
+            column = RECORD if number == 1 else f"{RECORD}_{number}"
+            table.loc[row, column] = part if number == 1 else CONTINUED + part
     return write_csv(path, table)
 
 

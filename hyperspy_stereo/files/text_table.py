@@ -91,9 +91,10 @@ class TextTable:
             cells = dict(zip(self._names, row[1], strict=False))
             texts = [cells.pop(name, "").removeprefix(CONTINUED) for name in parts]
             self._has_end = False
-            with suppress(json.JSONDecodeError):
-                self.description.update(json.loads("".join(texts)))
-                self._has_end = True
+            if any(texts):
+                with suppress(json.JSONDecodeError):
+                    self.description.update(json.loads("".join(texts)))
+                    self._has_end = bool(self.description.pop("end", False))
             if any(cells.values()):  # an empty table has a row for its record alone
                 rows_with_values.append(row)
         self._rows = rows_with_values

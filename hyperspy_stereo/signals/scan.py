@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.crystal.library_kernels import import_eager_modules
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.matching.limits import check_line_limits
 from hyperspy_stereo.lines.record.scan_summary import scan_overview
@@ -28,7 +29,6 @@ from hyperspy_stereo.runtime.doubt_records import (
 )
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, watch_doubts
 from hyperspy_stereo.runtime.kernel_cache import fill_in_background
-from hyperspy_stereo.runtime.library_kernels import import_eager_modules
 from hyperspy_stereo.runtime.progress import announce, follow_dask, shows_progress, stages
 from hyperspy_stereo.runtime.provenance import record_of, sources_of
 from hyperspy_stereo.runtime.threads import one_blas_thread

@@ -257,3 +257,15 @@ def _interval(
     low, high = np.maximum(final + wider * (low - final), 0), final + wider * (high - final)
     first = drawn == drawn.min(axis=1, keepdims=True)
     return low, high, (first / first.sum(axis=1, keepdims=True)).mean(axis=0)
+
+
+def list_true_masks(array: np.ndarray, shape: tuple[int, int, int]) -> list[np.ndarray]:
+    """Return the one mask (H, W) of a ground truth, or one for each view of `shape` (V, H, W)."""
+    stack = array[None] if array.ndim == 2 else array
+    if stack.ndim != 3 or stack.shape[1:] != shape[1:] or len(stack) not in (1, shape[0]):
+        each = "" if shape[0] == 1 else f", or {shape[0]} of them, one for each view"
+        raise ValueError(
+            f"ground_truth has the shape {array.shape}, but the map {shape} (views, H, W): give "
+            f"one mask {shape[1:]}{each}, on the map's own pixels."
+        )
+    return list(stack)

@@ -94,6 +94,13 @@ def test_a_file_that_was_cut_is_equal_or_named(folder, name, fraction):
         np.testing.assert_equal(back, loaded_or_told(folder / name, raw))
 
 
+@pytest.mark.parametrize("name", ["lines.csv", "cloud.csv"])
+def test_a_table_that_was_cut_after_any_row_is_named(folder, name):
+    rows = (folder / name).read_bytes().splitlines(keepends=True)
+    for count in range(1, len(rows)):
+        assert loaded_or_told(folder / name, b"".join(rows[:count])) is None, count
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SAVED)
 @quick

@@ -9,8 +9,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from hyperspy_stereo.engines.light_field import volume
-from hyperspy_stereo.engines.light_field.cores import CoreVolume, Survey
+from hyperspy_stereo.engines.light_field.cores import CORES_FORMAT, CoreVolume, Survey
 from hyperspy_stereo.engines.light_field.features import Optics
 from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
@@ -58,8 +60,18 @@ def find_cores(
     return volume.find_cores(views, network, optics, binning, show_progressbar, stretch, survey)
 
 
-def stored_cores(values: dict[str, Any]) -> CoreVolume:
-    """Return the volume whose `CoreVolume.stored` a map has kept."""
+def stored_cores(stored: dict[str, Any]) -> CoreVolume:
+    """Return the volume whose `CoreVolume.stored` a map has kept, with its `format`."""
+    if (written := stored.pop("format", 1)) > CORES_FORMAT:
+        raise ValueError(
+            f"This map has a volume of format {written}, and this version reads up to "
+            f"{CORES_FORMAT}: update hyperspy_stereo."
+        )
+    # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
+    arrays = {name: np.asarray(value) for name, value in stored.items()}
+    values: dict[str, Any] = {
+        name: array if array.ndim else array.item() for name, array in arrays.items()
+    }
     return CoreVolume(**values) if "faces" in values else FocalStackVolume.of(**values)
 
 

@@ -27,6 +27,9 @@ MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
 MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
 # The U-Net is unsure even of plain fringes. Few foils without a fault exceed this anywhere.
 MIN_FAULT_PROBABILITY = 0.15
+# Of a stored volume. The first had no number, 2 no spots, regions or calibration,
+# and 3 nothing of segments.
+CORES_FORMAT = 4
 MAX_PROJECTED_VOXELS = 2**21  # at once; each takes over a hundred bytes
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
 

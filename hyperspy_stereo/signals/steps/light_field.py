@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.cores import CORES_FORMAT, CoreVolume
 from hyperspy_stereo.engines.light_field.focal_stack import rules
 from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
@@ -51,8 +51,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.engines.light_field.views import Views
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
-# The first had no number, 2 no spots, regions or calibration, and 3 nothing of segments.
-CORES_FORMAT = 4
 BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 ATTACHED_IMAGES = "Stereo.Detection.images"
 SURVEY_OF_WHOLE = "Stereo.survey_of_whole"  # in the views of half of the electrons
@@ -198,17 +196,7 @@ def stored_volume(maps: ViewStack, node: str) -> CoreVolume:
     stored = maps.metadata.get_item(node).as_dictionary()
     del stored["transform"], stored["grid"]
     stored.pop("Images", None)
-    if (written := stored.pop("format", 1)) > CORES_FORMAT:
-        raise ValueError(
-            f"This map has a volume of format {written}, and this version reads up to "
-            f"{CORES_FORMAT}: update hyperspy_stereo."
-        )
-    # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
-    arrays = {name: np.asarray(value) for name, value in stored.items()}
-    values: dict[str, Any] = {
-        name: array if array.ndim else array.item() for name, array in arrays.items()
-    }
-    return stored_cores(values)
+    return stored_cores(stored)
 
 
 def traced_network(

@@ -22,6 +22,7 @@ from hyperspy_stereo.scan.light_field import cleaned_views
 from hyperspy_stereo.scan.parallax import contrast_of_views, part_with_most_contrast
 from hyperspy_stereo.scan.refocusing.cells import choose_cells
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
+from hyperspy_stereo.scan.refocusing.stack_axes import describe_depth_axis, describe_row_axis
 from hyperspy_stereo.signals.micrograph import Micrograph
 from hyperspy_stereo.signals.steps import calibrating, projecting
 
@@ -60,9 +61,9 @@ def refocused(
         axis["offset"] += axis["scale"] * (0.5 / upsample - 0.5)
         axis.update(size=size, scale=axis["scale"] / upsample, navigate=False)
     if rows:
-        axes.insert(0, _row_axis(focus.row_incidence))
+        axes.insert(0, describe_row_axis(focus.row_incidence))
     if wanted.ndim:
-        axes.insert(0, _depth_axis(wanted, axes[-1]["units"]))
+        axes.insert(0, describe_depth_axis(wanted, axes[-1]["units"]))
     shape = (*wanted.shape, *([len(members)] if rows else []), *images.shape[2:])
     result = (Micrograph if len(shape) == 2 else Signal2D)(images.reshape(shape), axes=axes)
     projecting.hand_on_description(signal, result)
@@ -235,23 +236,3 @@ def _orientation(
     flip = bool(stereo.get_item("scan_flip"))
     fit, shown_flip = calibrating.trial_rotation(signal, flip, show_progressbar)
     return fit.angle, flip if shown_flip is None else shown_flip, fit.defocus
-
-
-def _row_axis(incidence: list[float]) -> dict:
-    """Return the axis of rows that are evenly spaced, up to the pixels of the detector."""
-    axis = {"name": "row", "size": len(incidence), "navigate": True}
-    if len(incidence) < 2:
-        return axis
-    scale, offset = np.polyfit(np.arange(len(incidence)), incidence, 1)
-    return axis | {"units": "mrad", "scale": float(scale), "offset": float(offset)}
-
-
-def _depth_axis(depths: np.ndarray, units: str) -> dict:
-    axis = {"name": "depth", "units": units, "navigate": True}
-    steps = np.diff(depths)
-    if len(depths) == 1 or (steps[0] and np.allclose(steps, steps[0])):
-        scale = steps[0] if len(steps) else 1.0
-        return axis | {"size": len(depths), "offset": depths[0], "scale": scale}
-    if not ((steps > 0).all() or (steps < 0).all()):
-        raise ValueError(f"depths must rise or fall, got {depths.tolist()}: sort them.")
-    return axis | {"axis": depths}

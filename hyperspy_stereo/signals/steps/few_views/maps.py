@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.cores import CORES_FORMAT, CoreVolume
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.runtime.doubts import report_doubt
@@ -30,7 +30,7 @@ def map_with_volume(
     """Return the cores as each view of a pair sees them. The images of a lazy pair stay lazy."""
     lines = cores.projections(light_field.in_disc_radii(pair), pair.data.shape[1:])
     maps = as_map(pair, lines, np.zeros_like(lines), record)
-    maps.metadata.set_item(VOLUME, {**cores.stored, "format": light_field.CORES_FORMAT})
+    maps.metadata.set_item(VOLUME, {**cores.stored, "format": CORES_FORMAT})
     kept = {name: getattr(source, name) for name in KEPT_ARRAYS}
     kept |= {"map": lines.astype(np.float16), "map_incidence": pair.incidence.copy()}
     maps.metadata.set_item(KEPT_IMAGES, kept)

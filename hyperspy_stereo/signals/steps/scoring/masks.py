@@ -9,7 +9,7 @@ from hyperspy.signals import BaseSignal
 
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.topology.results import TopologyScore
-from hyperspy_stereo.topology.score import ScoreSettings, score_masks
+from hyperspy_stereo.topology.score import ScoreSettings, list_true_masks, score_masks
 from hyperspy_stereo.topology.weights import ScoreWeights
 
 
@@ -50,14 +50,7 @@ def _truths(ground_truth: Any, shape: tuple[int, int, int]) -> list[np.ndarray]:
             f"{type(ground_truth).__name__}. Lines in 3D become masks by network.disparity_map() "
             "of a view, where it is finite."
         )
-    stack = array[None] if array.ndim == 2 else array
-    if stack.ndim != 3 or stack.shape[1:] != shape[1:] or len(stack) not in (1, shape[0]):
-        each = "" if shape[0] == 1 else f", or {shape[0]} of them, one for each view"
-        raise ValueError(
-            f"ground_truth has the shape {array.shape}, but the map {shape} (views, H, W): give "
-            f"one mask {shape[1:]}{each}, on the map's own pixels."
-        )
-    return list(stack)
+    return list_true_masks(array, shape)
 
 
 def label_conditions(stack: BaseSignal) -> list[str]:
