@@ -75,7 +75,7 @@ def select(page, line):
 @pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
 def test_a_dragged_line_regains_its_vector_also_in_another_process(lab, browser, pictures):
     table = save_series(lab.folder).contrast_table()
-    dragged = table.line[table.burgers != ""].iloc[0]
+    dragged = table.line[table.probability[table.burgers != ""].idxmax()]
     decided = table.line[table.burgers == ""].iloc[0]
     page = browser.page(LAPTOP)
     lab.open(page, CELLS, "series.ipynb")

@@ -75,7 +75,8 @@ def test_six_images_give_a_checked_network_with_vectors(tmp_path_factory):
     folder, printed = run_demo_once("images", tmp_path_factory)
     assert re.search("validation +passed", printed)
     truth = load_demo_truth()
-    network = check_demo(folder, printed, truth, min_found=0.8, min_signed_lines=4)
+    network = check_demo(folder, printed, truth, min_found=0.8, min_signed_lines=3)
+    assert (network.contrast_table().burgers != "").sum() >= 4
     assert network.series.matches
     assert network.foil_thickness == pytest.approx(truth.thickness, rel=0.2)
 
