@@ -32,7 +32,7 @@ TILE_VALUES = 12e6  # positions times pixels; larger patterns get smaller tiles
 STRIP_PIXELS = 1024  # of the detector, whose estimates are in memory at once
 MIN_POSITIONS = 16  # of a tile that are not empty; fewer are left as they are
 MIN_ELECTRONS = 10  # of the median pattern, above which an empty one is no matter of chance
-SECONDS_PER_VALUE = 8.5e-7  # of a tile with its margin, by ``benchmarks scans patterns --time``
+SECONDS_PER_VALUE = 3.6e-7  # of a tile with its margin, by ``benchmarks scans patterns --time``
 
 INPUT_FRACTION = 0.8  # of the electrons; the others are to be predicted
 MAX_COMPONENTS = 96
