@@ -14,13 +14,14 @@ from hyperspy_stereo.simulation.files import write_mib
 SCAN = "Diffraction4DStereo"
 PATTERN = "ElectronDiffraction2D"
 IMAGE = "Signal2D"
+MICROGRAPH = "Micrograph"
 
 # File, class without "Lazy", navigation shape (columns, rows), pattern shape (columns, rows).
 USABLE = [
     ("merlintools/CL_300mm_200kV.mib", PATTERN, (), (256, 256)),
     ("merlintools/CL_38mm_200kV.mib", PATTERN, (), (256, 256)),
     ("merlintools/SingleMIB.mib", PATTERN, (), (256, 256)),
-    ("merlintools/HAADF.dm3", IMAGE, (), (20, 20)),
+    ("merlintools/HAADF.dm3", MICROGRAPH, (), (20, 20)),
     ("mib/001_4x2_6bit.mib", SCAN, (4, 2), (256, 256)),
     ("mib/002_4x2_6bit_roi128.mib", SCAN, (4, 2), (256, 128)),
     (
@@ -42,22 +43,22 @@ USABLE = [
     ("mib/Single_9_Frame_CounterDepth_12_Rows_256.mib", SCAN, (9,), (256, 256)),
     ("mib/Single_9_Frame_CounterDepth_1_Rows_256.mib", SCAN, (9,), (256, 256)),
     ("mib/Single_9_Frame_CounterDepth_6_Rows_256.mib", SCAN, (9,), (256, 256)),
-    ("nion/ref_F_0_2.dm4", IMAGE, (), (2, 3)),
+    ("nion/ref_F_0_2.dm4", MICROGRAPH, (), (2, 3)),
     ("nion/ref_F_1_2.dm4", IMAGE, (4,), (2, 3)),
     ("nion/ref_T_0_2.dm4", IMAGE, (3,), (5, 4)),
     ("nion/synthetic_4d_6x8x64x64_nionwriter.dm4", SCAN, (8, 6), (64, 64)),
-    ("real_patterns/felix_LiNbO3_000.dm3", IMAGE, (), (168, 168)),
-    ("real_patterns/felix_Si_000.dm3", IMAGE, (), (152, 152)),
+    ("real_patterns/felix_LiNbO3_000.dm3", MICROGRAPH, (), (168, 168)),
+    ("real_patterns/felix_Si_000.dm3", MICROGRAPH, (), (152, 152)),
     ("rsciio/blockfile/test1.blo", SCAN, (2, 3), (144, 144)),
     ("rsciio/blockfile/test2.blo", SCAN, (3, 2), (5, 5)),
-    ("rsciio/digitalmicrograph/2D/test-1.dm4", IMAGE, (), (2, 2)),
-    ("rsciio/digitalmicrograph/2D/test_STEM_image.dm3", IMAGE, (), (68, 68)),
+    ("rsciio/digitalmicrograph/2D/test-1.dm4", MICROGRAPH, (), (2, 2)),
+    ("rsciio/digitalmicrograph/2D/test_STEM_image.dm3", MICROGRAPH, (), (68, 68)),
     ("rsciio/digitalmicrograph/2D/test_diffraction_pattern.dm3", IMAGE, (), (87, 87)),
     ("rsciio/digitalmicrograph/3D/test-1.dm4", IMAGE, (2,), (2, 2)),
     ("rsciio/emd/Si100_4D.emd", SCAN, (11, 11, 2), (8, 8)),
     ("rsciio/emd/fei_example_tem_stack.emd", IMAGE, (2,), (3, 3)),
     ("rsciio/emd/py4DSTEM_size2x3x4x5.h5", SCAN, (3, 2), (5, 4)),
-    ("rsciio/faults/test-23.dm3", IMAGE, (), (2, 2)),
+    ("rsciio/faults/test-23.dm3", MICROGRAPH, (), (2, 2)),
     ("rsciio/hspy/example2_v3.1.hspy", IMAGE, (), (16, 16)),
     ("rsciio/tvips/test_tvips_2345_split_000.tvips", SCAN, (6,), (5, 4)),
 ]

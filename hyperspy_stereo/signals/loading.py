@@ -9,7 +9,12 @@ from typing import Any
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 
-from hyperspy_stereo.files.axes import patterns_first, pixel_along, restore_pixel_sizes
+from hyperspy_stereo.files.axes import (
+    is_reciprocal,
+    patterns_first,
+    pixel_along,
+    restore_pixel_sizes,
+)
 from hyperspy_stereo.files.companions import list_files
 from hyperspy_stereo.files.kinds import contains_plain_arrays
 from hyperspy_stereo.files.merlin import load_mib
@@ -65,7 +70,7 @@ def load(
         For scans and for series of ``.mib`` and ``.tvips`` patterns, with the seams between the
         chips of a detector, or its masked pixels, in ``metadata.Stereo.dead_pixels``.
     Micrograph
-        For one image.
+        For one image, unless its axes are those of a diffraction pattern.
     hyperspy.api.signals.Signal2D
         For series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`. Of a Velox file
@@ -105,7 +110,7 @@ def load(
         loaded = stack_quadrants(several.signals) if len(paths) == 1 else None
         if loaded is None:
             raise
-    if _is_plain_image(loaded):
+    if _is_micrograph(loaded):
         loaded.set_signal_type("Micrograph")
     return _with_sources(loaded, paths)
 
@@ -117,8 +122,9 @@ def load_as_stored(path: Path, navigation_shape: Sequence[int] | None, lazy: boo
     return _with_sources(_load(paths, navigation_shape, lazy, {}), paths)
 
 
-def _is_plain_image(loaded: Any) -> bool:
-    return type(loaded) in (Signal2D, LazySignal2D) and loaded.data.ndim == 2
+def _is_micrograph(loaded: Any) -> bool:
+    is_plain_image = type(loaded) in (Signal2D, LazySignal2D) and loaded.data.ndim == 2
+    return is_plain_image and not is_reciprocal(loaded.axes_manager.signal_axes[0])
 
 
 def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:

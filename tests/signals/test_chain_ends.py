@@ -30,6 +30,13 @@ def test_one_loaded_image_is_a_micrograph_and_a_series_is_not(tmp_path, lazy):
     assert not isinstance(load(tmp_path / "series.hspy", lazy=lazy), Micrograph)
 
 
+def test_a_loaded_pattern_is_no_micrograph(tmp_path):
+    pattern = Signal2D(np.ones((16, 16)))
+    pattern.axes_manager.signal_axes.set(scale=0.2, units="1/nm")
+    pattern.save(tmp_path / "pattern.hspy")
+    assert type(load(tmp_path / "pattern.hspy", lazy=False)) is Signal2D
+
+
 @pytest.mark.parametrize("kind", [DislocationMap, ParticleMap])
 def test_oversize_masks_are_refused_unread(kind):
     pixels = da.zeros((16_384, 16_384), dtype=np.uint8)
