@@ -30,6 +30,18 @@ def test_tiles_find_the_columns_that_one_fit_finds(monkeypatch):
     assert change.max() < 0.01 * whole.cross_section.max()  # a tenth of an atom
 
 
+@pytest.mark.slow
+def test_tiles_side_by_side_give_the_result_of_one_thread(monkeypatch, use_threads):
+    image = np.tile(example_atoms("HAADF")[0].data, (2, 2))
+    monkeypatch.setattr(gaussian_fit, "TILE_PX", 64)
+    use_threads(1)
+    one_by_one = finder.find_by_fit(image, 0.25)
+    use_threads(3)
+    side_by_side = finder.find_by_fit(image, 0.25)
+    np.testing.assert_array_equal(side_by_side.places, one_by_one.places)
+    np.testing.assert_array_equal(side_by_side.cross_section, one_by_one.cross_section)
+
+
 def test_counting_again_starts_from_the_detection():
     columns = example_atoms("HAADF")[0].detect_columns()
     curve = columns._table().cross_section.max() * np.arange(13) / 8

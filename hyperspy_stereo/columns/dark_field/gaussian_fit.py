@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import partial
 
 import numpy as np
 from scipy import sparse
 from scipy.interpolate import BSpline
 from scipy.sparse.linalg import SuperLU, splu
+
+from hyperspy_stereo.runtime.threads import in_threads
 
 TILE_PX = 384  # the equations of all columns at once grow faster than the image
 TILE_MARGIN_WIDTHS = 10
@@ -125,33 +128,40 @@ def fit_gaussians(
     if max(image.shape) <= 1.5 * TILE_PX:
         return _fit(image, variance, start, knot_spacing, position_prior, steps)
 
+    margin = int(TILE_MARGIN_WIDTHS * start.width)
+    tiles = (np.clip(start.places, 0, np.subtract(image.shape[::-1], 1)) // TILE_PX).astype(int)
+    corners, counts = np.unique(tiles, axis=0, return_counts=True)
     positions, sigma = start.places.copy(), np.zeros_like(start.places)
     height, height_sigma = np.zeros((2, len(positions)))
-    width, stretch, background = start.width, start.stretch, start.background.copy()
-    margin = int(TILE_MARGIN_WIDTHS * width)
-    tiles = (np.clip(positions, 0, np.subtract(image.shape[::-1], 1)) // TILE_PX).astype(int)
-    corners, counts = np.unique(tiles, axis=0, return_counts=True)
-    # The fullest tile comes first, and sets the shape for all.
-    for number, tile in enumerate(corners[np.argsort(-counts, kind="stable")]):
+    background = start.background.copy()
+
+    def fit_tile(tile: np.ndarray, columns: FittedColumns, shape_is_known: bool) -> FittedColumns:
+        """Fit a tile with its margin, and enter the results that lie within the tile."""
         low, high = np.maximum(tile * TILE_PX - margin, 0), (tile + 1) * TILE_PX + margin
         window = np.s_[low[1] : high[1], low[0] : high[0]]
         in_tile = (tiles == tile).all(axis=1)
-        is_near = (start.places > low - width) & (start.places < high + width)
+        is_near = (columns.places > low - columns.width) & (columns.places < high + columns.width)
         is_near = in_tile | is_near.all(axis=1)
-        part = start.take(is_near)
-        part = replace(part, places=part.places - low, width=width, stretch=stretch)
-        part = replace(part, background=start.background[window])
-        fitted = _fit(
-            image[window], variance[window], part, knot_spacing, position_prior, steps, number > 0
-        )
+        part = columns.take(is_near)
+        part = replace(part, places=part.places - low, background=columns.background[window])
+        settings = knot_spacing, position_prior, steps, shape_is_known
+        fitted = _fit(image[window], variance[window], part, *settings)
         kept = fitted.take(in_tile[is_near])
-        width, stretch = fitted.width, fitted.stretch
         positions[in_tile], sigma[in_tile] = kept.places + low, kept.sigma
         height[in_tile], height_sigma[in_tile] = kept.height, kept.height_sigma
         left, top = tile * TILE_PX - low
         core = np.s_[top : top + TILE_PX, left : left + TILE_PX]
         background[window][core] = fitted.background[core]
-    return FittedColumns(positions, sigma, height, height_sigma, width, background, stretch)
+        return fitted
+
+    # The fullest tile sets the shape for all.
+    fullest, *others = corners[np.argsort(-counts, kind="stable")]
+    first = fit_tile(fullest, start, shape_is_known=False)
+    shaped = replace(start, width=first.width, stretch=first.stretch)
+    in_threads(partial(fit_tile, columns=shaped, shape_is_known=True), others)
+    return FittedColumns(
+        positions, sigma, height, height_sigma, first.width, background, first.stretch
+    )
 
 
 def _fit(
@@ -167,7 +177,8 @@ def _fit(
     count = len(start.places)
     basis = _background_basis(image.shape, knot_spacing)
     observed, weight = (image - start.background).ravel(), variance.ravel() ** -0.5
-    weighted_basis = sparse.diags_array(weight) @ basis
+    by_knots = sparse.diags_array(weight) @ basis
+    knots_normal = by_knots.T @ by_knots  # the same in every step
     first = np.r_[start.places.T.ravel(), start.height, start.width, start.stretch]
     shape, knots = slice(3 * count, len(first)), slice(len(first), None)
     first = np.append(first, np.zeros(basis.shape[1]))
@@ -179,7 +190,7 @@ def _fit(
     best_cost, damping = np.inf, 1e-4
     normal, gradient = sparse.eye_array(len(first), format="csc"), np.zeros(len(first))
     for _ in range(steps):
-        model, jacobian = _gaussians(params[: knots.start], image.shape, weight)
+        model, by_columns, by_shape = _gaussians(params[: knots.start], image.shape, weight)
         residual = weight * (observed - model - basis @ params[knots])
         cost = float(residual @ residual + precision @ (params - first) ** 2)
         if cost > best_cost:
@@ -189,9 +200,10 @@ def _fit(
             best, best_cost, damping = params, cost, damping / 5
             if has_converged:
                 break
-            jacobian = sparse.hstack([jacobian, weighted_basis], format="csc")
-            normal = jacobian.T @ jacobian + sparse.diags_array(precision)
-            gradient = jacobian.T @ residual - precision * (params - first)
+            normal = _normal_matrix(by_columns, by_shape, by_knots, knots_normal)
+            normal += sparse.diags_array(precision)
+            gradient = np.concatenate([residual @ by for by in (by_columns, by_shape, by_knots)])
+            gradient -= precision * (params - first)
         params = best + _factorised(normal, damping).solve(gradient)
         limits = (
             [MIN_WIDTH_PX, -MAX_STRETCH, -MAX_STRETCH],
@@ -220,8 +232,8 @@ def _squared_distance(
 
 def _gaussians(
     params: np.ndarray, shape: tuple[int, ...], weight: np.ndarray
-) -> tuple[np.ndarray, sparse.csc_array]:
-    """Return the flat image of the Gaussians, and its weighted derivatives by the parameters."""
+) -> tuple[np.ndarray, sparse.csc_array, np.ndarray]:
+    """Return the flat image of the Gaussians, and its weighted derivatives by columns and shape."""
     x, y, height = params[:-SHAPE_PARAMS].reshape(3, -1)
     width, axial, diagonal = params[-SHAPE_PARAMS:]
     size = shape[0] * shape[1]
@@ -239,22 +251,40 @@ def _gaussians(
         weight * np.bincount(index.ravel(), (scaled * factor).ravel(), size)
         for factor in (squared * width, (dy**2 - dx**2) / 2, -dx * dy)
     ]
-    entries = np.append(slopes[:, is_inside], by_shape)
-    pixels = np.append(np.tile(index[is_inside], 3), np.tile(np.arange(size), SHAPE_PARAMS))
-    ends = np.cumsum([0, *np.tile(is_inside.sum(axis=1), 3), *[size] * SHAPE_PARAMS])
-    return model, sparse.csc_array((entries, pixels, ends), shape=(size, len(params)))
+    pixels = np.tile(index[is_inside], 3)
+    ends = np.append(0, np.cumsum(np.tile(is_inside.sum(axis=1), 3)))
+    by_columns = sparse.csc_array((slopes[:, is_inside].ravel(), pixels, ends), (size, 3 * len(x)))
+    return model, by_columns, np.column_stack(by_shape)
 
 
-def _background_basis(shape: tuple[int, ...], knot_spacing: float | None) -> sparse.csc_array:
+def _normal_matrix(
+    by_columns: sparse.csc_array,
+    by_shape: np.ndarray,
+    by_knots: sparse.csr_array,
+    knots_normal: sparse.sparray,
+) -> sparse.csc_array:
+    """Return JᵀJ block by block, which keeps the dense derivatives out of sparse products."""
+    columns_shape = by_columns.T @ by_shape
+    columns_knots = by_columns.T @ by_knots
+    knots_shape = by_knots.T @ by_shape
+    blocks = [
+        [by_columns.T @ by_columns, columns_shape, columns_knots],
+        [columns_shape.T, by_shape.T @ by_shape, knots_shape.T],
+        [columns_knots.T, knots_shape, knots_normal],
+    ]
+    return sparse.block_array(blocks, format="csc")
+
+
+def _background_basis(shape: tuple[int, ...], knot_spacing: float | None) -> sparse.csr_array:
     """Return the (pixels, knots) basis of a quadratic spline, or of a constant."""
     if knot_spacing is None:
-        return sparse.csc_array(np.ones((shape[0] * shape[1], 1)))
+        return sparse.csr_array(np.ones((shape[0] * shape[1], 1)))
     along_axes = []
     for size in shape:
         intervals = max(round(size / knot_spacing), 1)
         knots = np.arange(-2, intervals + 3) * size / intervals
         along_axes.append(BSpline.design_matrix(np.arange(size) + 0.5, knots, 2))
-    return sparse.kron(*along_axes, format="csc")
+    return sparse.kron(*along_axes, format="csr")
 
 
 def _factorised(normal: sparse.sparray, damping: float) -> SuperLU:
