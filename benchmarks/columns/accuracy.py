@@ -12,10 +12,11 @@ import time
 import warnings
 from contextlib import suppress
 from functools import cache
-from itertools import count
+from itertools import count, product
 
 import numpy as np
 import pandas as pd
+from scipy.ndimage import gaussian_filter
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo import AtomicImage
@@ -26,6 +27,9 @@ from hyperspy_stereo.simulation.crystallite import Crystallite, random_crystalli
 
 NEAR = 0.08  # nm within which a column is the true one
 FIELD = 40.0  # Angstrom
+PIXEL = 0.25  # Angstrom
+SUPPORT_RMS = 0.001, 0.002, 0.003  # of the beam; the thickest column has 0.085
+SUPPORT_CORRELATIONS = 0.7, 2.0, 6.0  # Angstrom
 FIRST = 2_000_000  # seeds that no training takes
 
 
@@ -116,6 +120,37 @@ def recorded(image: np.ndarray, electrons: float, seed: int = 0) -> AtomicImage:
     )
 
 
+def on_support(rms: float, correlation: float, margin_px: int, seed: int) -> tuple:
+    """Return the platinum particle on a random support, and its truth.
+
+    The support varies by `rms` of the beam, over a `correlation` length in Angstrom.
+    """
+    particle, truth = example_atoms("HAADF", 1e9)
+    image = np.pad(particle.data, margin_px, "edge")
+    noise = np.random.default_rng([seed, 5]).normal(size=image.shape)
+    texture = gaussian_filter(noise, correlation / PIXEL, mode="wrap")
+    support = rms * (texture - texture.min()) / texture.std()
+    truth[["x", "y"]] += margin_px * PIXEL / 10
+    return recorded(image + support, 1e4 * PIXEL**2, seed), truth
+
+
+def score_supports() -> None:
+    """Print the counts on uneven supports, and how often the range of the total is right."""
+    rows, is_covered = [], []
+    settings = product(SUPPORT_RMS, SUPPORT_CORRELATIONS, (0, 24), range(3))
+    for seed, (rms, correlation, margin_px, _) in enumerate(settings):
+        image, truth = on_support(rms, correlation, margin_px, FIRST + seed)
+        counted = image.detect_columns("HAADF").count_atoms("Pt")
+        rows.append(scores(counted.columns, truth))
+        if "atoms" in counted.columns:
+            total = counted.total_atoms()
+            is_covered.append(total.lowest <= truth.atoms.sum() <= total.highest)
+    show("HAADF, on an uneven support", [row for row in rows if "exact" in row])
+    print(
+        f"ranges of the total: {sum(is_covered)} of {len(is_covered)} right, in {len(rows)} images"
+    )
+
+
 def times() -> None:
     """Of some 200 columns in 512 x 512 px, when network and cross-sections are at hand."""
     platinum = np.pad(np.tile(example_atoms("HAADF", 1e7)[0].data, (2, 2)), 168)
@@ -146,6 +181,7 @@ def main() -> None:
             image, truth = example_atoms("HAADF", dose, seed=seed)
             rows.append(scores(image.detect_columns().count_atoms("Pt").columns, truth))
         show(f"HAADF, {dose:6.0f} electrons/A^2", rows)
+    score_supports()
     for title, electrons, particle in (
         ("signal-to-noise ratio 1", 1, {}),
         ("signal-to-noise ratio 2", 4, {}),

@@ -12,6 +12,7 @@ SCATTER = (0.25, 0.3, 0.4)
 #: Scales of a curve that are tried, in its standard deviations.
 SCALE_SIGMAS = np.linspace(-3, 3, 25)
 MAX_INDEPENDENT_COLUMNS = 50
+MIN_OFFSET_SIGMA = 0.01  # atoms; so little changes no probability
 #: How unlikely a step of 0, 1, 2 or more atoms is (-log), to a nearest neighbour, which stands half
 #: an atom higher anyway, and to a second one; chosen on simulated particles.
 STEPS = ((0.0, 0.1, 0.8, 1.3), (0.0, 0.6, 1.1, 1.5))
@@ -198,3 +199,14 @@ def blurred_by_scale(probability: np.ndarray, relative_sigma: float) -> np.ndarr
     kernel = softmax(np.where(wider > 0, -(deviation**2) / 2, -np.inf), axis=1)
     kernel[0] = wider == 0  # an empty site stays empty
     return probability @ kernel
+
+
+def blurred_by_offset(probability: np.ndarray, sigma: np.ndarray) -> np.ndarray:
+    """Widen probabilities of counts (N, M + 1) by an error (N,) in atoms; none becomes 0 atoms."""
+    counts = np.arange(probability.shape[1])
+    sigma = np.maximum(sigma, MIN_OFFSET_SIGMA)[:, None]
+    widened = np.zeros_like(probability)
+    for count in counts:
+        log_kernel = np.where(counts > 0, -(((counts - count) / sigma) ** 2) / 2, -np.inf)
+        widened += probability[:, [count]] * softmax(log_kernel, axis=1)
+    return widened

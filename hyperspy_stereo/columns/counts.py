@@ -14,12 +14,12 @@ from scipy.spatial import KDTree
 
 from hyperspy_stereo.columns import counting, mixture
 from hyperspy_stereo.columns.lattice import find_lattice
-from hyperspy_stereo.columns.multislice import wavelength
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.columns.scattering import CURVE_ERROR, ScanSettings, cross_sections
+from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -36,6 +36,10 @@ INTEGER_STEPS = 65535  # from 0 to 1, in an image of 8 or 16 bits that was conve
 STEP_TOLERANCE = 0.01  # of such a step, by the rounding of float32
 MIN_BEAM_FRACTION = -0.05  # by the noise of a dark reference
 SAMPLE_STRIDE_PX = 4
+MAX_STEP_WIDTHS = 1.3  # in standard deviations of a column; from 1.5 on, columns are missed
+GLOW_SPACINGS = 1.25  # from a column, within which the image is not yet that of the support
+CELLS_PER_SPACING = 3  # in which a support is averaged: about the size of a column
+MIN_SUPPORT_PAIRS = 6  # of neighbouring cells, from which the texture of a support is estimated
 HOW_TO_NORMALISE = (
     "beam=, what the image would show with the whole beam on the detector, or "
     "detector=(dark, bright)"
@@ -48,7 +52,7 @@ class UncalibratedError(ValueError):
 
 def counts_by_cross_section(
     table: pd.DataFrame,
-    pixel: float,
+    support_error: float,
     crystal: ProjectedCrystal,
     settings: ScanSettings,
     scale: float,
@@ -56,26 +60,19 @@ def counts_by_cross_section(
 ) -> Columns:
     """Return the atoms of the columns of dark-field images that are normalised to the beam.
 
-    `scale` is what the whole beam adds to the image, and `curve` replaces simulated cross-sections.
+    `support_error` is that of `measure_support_error`. `scale` is what the whole beam adds to the
+    image, and `curve` replaces simulated cross-sections.
     """
     _warn_of_other_lattice(table, crystal)
-    measured = table["cross_section"].to_numpy()
-    finest = 1e3 * wavelength(settings.beam_energy) / (4 * settings.convergence_angle)
-    if pixel > 1.1 * finest:
-        report_doubt(
-            f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
-            f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
-            "scatter by more than a tenth, and counts are less certain than stated.",
-            ImageQualityWarning,
-        )
-    measured = measured / scale
+    measured = table["cross_section"].to_numpy() / scale
     sigma = table["cross_section_sigma"].to_numpy() / scale
     known = cross_sections(crystal, settings, USUAL) if curve is None else _from_zero(curve)
     if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
         known = cross_sections(crystal, settings, MOST)
     error = CURVE_ERROR if curve is None else 0.0
     chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float), error)
-    noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
+    per_atom = np.gradient(known)[chance.argmax(axis=1)]
+    noise = sigma / per_atom
     places = table[["x", "y"]].to_numpy()
     for rows in table.groupby("frame").indices.values():
         chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
@@ -83,7 +80,15 @@ def counts_by_cross_section(
     if (chance.argmax(axis=1) == most).any():
         lack = f"Some columns seem to have {most} atoms or more, the end of the curve"
         raise UncalibratedError(lack, HOW_TO_NORMALISE if curve is None else "a longer curve=")
-    return summarise_counts(chance, crystal)
+    # Neighbours stand on the same support, so that they cannot tell its error, and it adds up.
+    offset_sigma = support_error / scale / per_atom
+    total_sigma = np.zeros(len(table))
+    for rows in table.groupby("frame").indices.values():
+        total_sigma[rows] = np.hypot(
+            counting.total_atoms(chance[rows])[1], offset_sigma[rows].sum()
+        )
+    widened = counting.blurred_by_offset(chance, offset_sigma)
+    return summarise_counts(widened, crystal, chance.argmax(axis=1)) | {"total_sigma": total_sigma}
 
 
 def counts_by_histogram(
@@ -153,13 +158,48 @@ def check_normalised(image: np.ndarray, positions: np.ndarray, pixel: float) -> 
     sample = image[::SAMPLE_STRIDE_PX, ::SAMPLE_STRIDE_PX].astype(float)
     grid = SAMPLE_STRIDE_PX * pixel * np.moveaxis(np.indices(sample.shape)[::-1], 0, -1)
     is_support = KDTree(positions).query(grid)[0] > SUPPORT_DISTANCE
-    has_offset = is_support.mean() > MIN_SUPPORT_AREA
-    has_offset = has_offset and np.median(sample[is_support]) > MAX_SUPPORT_FRACTION
+    # A crystal that fills the field shows no offset, so that it has to be dark itself.
+    background = sample[is_support] if is_support.mean() > MIN_SUPPORT_AREA else sample
+    has_offset = np.median(background) > MAX_SUPPORT_FRACTION
     steps = INTEGER_STEPS * sample
     is_converted = np.abs(steps - steps.round()).max() < STEP_TOLERANCE
     is_in_range = image.min() >= MIN_BEAM_FRACTION and image.max() <= LARGEST_SHARE
     if has_offset or is_converted or not is_in_range:
         raise UncalibratedError("This image is not normalised to the beam", HOW_TO_NORMALISE)
+
+
+def check_sampling(widths: np.ndarray, pixel: float) -> None:
+    """Raise an `UncalibratedError` if the scan steps over columns of some standard deviations."""
+    widths = widths[np.isfinite(widths)]  # noise leaves faint columns without a width
+    if len(widths) and pixel > (limit := MAX_STEP_WIDTHS * np.median(widths)):
+        raise UncalibratedError(
+            f"The scan step of {pixel:.2g} Angstrom is too coarse to find every column",
+            f"an image with steps of at most {limit:.2g} Angstrom",
+        )
+
+
+def measure_support_error(image: np.ndarray, positions: np.ndarray, pixel: float) -> float:
+    """Return the standard deviation that the unseen support beneath a column adds to it.
+
+    The support is taken to vary there as it does around the particle. The covariance of
+    neighbouring cells measures that without the noise.
+    """
+    if len(positions) < 2:
+        return 0.0
+    tree = KDTree(positions)
+    spacing = np.median(tree.query(positions, k=2)[0][:, 1])
+    cell_px = max(round(spacing / pixel / CELLS_PER_SPACING), 1)
+    means = binned(np.asarray(image, float), cell_px, crop=True)
+    centres = cell_px * pixel * (np.moveaxis(np.indices(means.shape)[::-1], 0, -1) + 0.5)
+    is_support = tree.query(centres)[0] > GLOW_SPACINGS * spacing
+    if not is_support.any():
+        return 0.0
+    deviation = np.where(is_support, means - means[is_support].mean(), np.nan)
+    products = np.append(deviation[1:] * deviation[:-1], deviation[:, 1:] * deviation[:, :-1])
+    products = products[np.isfinite(products)]
+    if len(products) < MIN_SUPPORT_PAIRS:
+        return 0.0
+    return float(spacing**2 * np.sqrt(max(products.mean(), 0)))
 
 
 def beam_intensity(beam: float | None, detector: ArrayLike | None) -> float:

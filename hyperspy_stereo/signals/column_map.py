@@ -264,9 +264,9 @@ class ColumnMap(SafeSaving, Signal2D):
         """Count the atoms in each column.
 
         In an annular dark-field image the cross-section of each column is compared with simulated
-        ones. That needs the energy, both angles and a normalised image. Otherwise, atoms are
-        counted only if the histogram has separate peaks, and else `thickness` is relative to the
-        median column.
+        ones. That needs the energy, both angles, a normalised image, and a scan step of at most 1.3
+        standard deviations of a column. Otherwise, atoms are counted only if the histogram has
+        separate peaks, and else `thickness` is relative to the median column.
 
         A phase-contrast image is fitted by the image that the columns would make, with focus, tilt,
         blur and contrast. A film is fitted once, and a column's count changes between frames where
@@ -343,8 +343,10 @@ class ColumnMap(SafeSaving, Signal2D):
             try:
                 scale = self._beam_intensity(table, beam, getattr(detector, "data", detector))
                 settings = self._scan_settings(energy, convergence_angle, detector_angles, curve)
+                counts.check_sampling(np.asarray(table.get("width", [])), pixel)
+                support_error = counts.measure_support_error(*self._first_frame(table), pixel)
                 counted = counts.counts_by_cross_section(
-                    table, pixel, projection, settings, scale, curve
+                    table, support_error, projection, settings, scale, curve
                 )
             except counts.UncalibratedError as lack:
                 counted, components = counts.counts_without_calibration(table, projection, lack)
@@ -385,10 +387,14 @@ class ColumnMap(SafeSaving, Signal2D):
         """Return what the whole beam adds to the image, which may be normalised already."""
         if beam is not None or detector is not None:
             return counts.beam_intensity(beam, detector)
-        first = table[table["frame"] == table["frame"].min()]
-        positions = first[["x", "y"]].to_numpy() * angstrom_per_unit(self) - self._corner()
-        counts.check_normalised(frame_of(self, table["frame"].min()), positions, self._pixel())
+        counts.check_normalised(*self._first_frame(table), self._pixel())
         return 1.0
+
+    def _first_frame(self, table: pd.DataFrame) -> tuple[np.ndarray, np.ndarray]:
+        """Return the first image with columns, and their positions from its corner in Angstrom."""
+        first = table[table["frame"] == table["frame"].min()]
+        positions = first[["x", "y"]].to_numpy() - self._corner()
+        return frame_of(self, table["frame"].min()), positions
 
     def _scan_settings(
         self,
@@ -418,8 +424,8 @@ class ColumnMap(SafeSaving, Signal2D):
     def total_atoms(self, frame: int = 0) -> AtomTotal:
         """Number of atoms of the counted element in a frame, with the range that is likely.
 
-        Besides the errors of single columns it allows for 2 % that all have in common. An image
-        normalised wrongly by 5 % shifts it by 5 %.
+        Besides the errors of single columns it allows for 2 % that all have in common, and for an
+        uneven support. An image normalised wrongly by 5 % shifts it by 5 %.
         """
         total, sigma = counting.total_atoms(self._probabilities(frame))
         # counts from one fit err together

@@ -2,9 +2,11 @@
 
 import hyperspy.api as hs
 import numpy as np
+import pandas as pd
 import pytest
 from scipy.spatial import cKDTree
 
+from benchmarks.columns.accuracy import on_support, scores
 from hyperspy_stereo import AtomicImage, ColumnMap
 from hyperspy_stereo.datasets import example_atoms
 
@@ -204,11 +206,40 @@ def test_a_crystal_of_ones_own_is_lifted(platinum):
 
 
 @pytest.mark.slow
-def test_a_coarse_scan_is_warned_of(platinum):
+def test_a_scan_that_steps_over_columns_gives_no_counts(platinum):
     image, _, _ = platinum
-    coarse = image.rebin(scale=(2, 2)) / 4
-    with pytest.warns(UserWarning, match="too coarse for a probe"):
-        coarse.detect_columns().count_atoms("Pt")
+    counted = image.isig[::2, ::2].detect_columns().count_atoms("Pt")
+    assert counted.total_atoms().atoms == pytest.approx(201, rel=0.03)
+    with pytest.warns(UserWarning, match="too coarse to find every column"):
+        coarse = image.isig[::3, ::3].detect_columns().count_atoms("Pt")
+    assert "atoms" not in coarse.columns
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:The support varies")
+def test_an_uneven_support_widens_the_errors_of_the_counts():
+    rows, n_covered = [], 0
+    for seed in range(8):
+        image, truth = on_support(0.002, 3.0, 24, seed)
+        counted = image.detect_columns("HAADF").count_atoms("Pt")
+        rows.append(scores(counted.columns, truth))
+        total = counted.total_atoms()
+        n_covered += total.lowest <= truth.atoms.sum() <= total.highest
+    sums = pd.DataFrame(rows).sum()
+    assert sums.stated / sums.hit < sums.exact / sums.hit + 0.1
+    assert n_covered >= 6
+
+
+@pytest.mark.slow
+def test_the_unit_of_the_axes_changes_no_count():
+    image = example_atoms("HAADF")[0]
+    image.data = np.pad(image.data, 24, "edge")
+    image.get_dimensions_from_data()
+    in_angstrom = image.deepcopy()
+    in_angstrom.axes_manager.signal_axes.set(scale=0.25, units="Å")
+    one, other = (each.detect_columns().count_atoms("Pt") for each in (image, in_angstrom))
+    assert one.total_atoms() == pytest.approx(other.total_atoms())
+    assert one.columns.probability.mean() > 0.9
 
 
 def bare(data):

@@ -56,7 +56,7 @@ def warn_of_columns(
     if (uneven := found[0].uneven_support) > MAX_UNEVEN_SUPPORT:
         report_doubt(
             f"The support varies under the particle by {uneven:.0%} of a typical column. It was "
-            "interpolated from the surroundings, so counts are less certain than stated.",
+            "interpolated from the surroundings, which makes the counts less certain.",
             ImageQualityWarning,
         )
     if mode == "HRTEM":
