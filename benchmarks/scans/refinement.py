@@ -14,7 +14,7 @@ again     The points within two sigma after one refinement, and after three that
 speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
 
 Recorded scans are those of another program, in the format of the proving ground. If all lines of a
-scan are parallel, its rotation is given.
+scan are parallel, its rotation is given. The flip of the detector is always given.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from benchmarks.scans.proving_ground import (
     simulated_scan,
 )
 from benchmarks.sizes import peak_gigabytes
-from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
@@ -160,7 +160,7 @@ def accuracy(paths: list[Path], knows_thickness: bool) -> None:
     """Print a row for each scan whose lines are refined, and their mean."""
     rows, stated = [], []
     for path in paths:
-        signal, truth = load_scan(path)
+        signal, truth = _load_with_flip(path)
         try:
             if _are_parallel(truth):
                 signal.calibrate_disc(truth["alpha_mrad"])
@@ -185,6 +185,13 @@ def accuracy(paths: list[Path], knows_thickness: bool) -> None:
     print_calibration(np.concatenate(stated))
 
 
+def _load_with_flip(path: Path) -> tuple[Diffraction4DStereo, dict]:
+    """Return a scan whose flip is given, without which b has no sign, and its truth."""
+    signal, truth = load_scan(path)
+    signal.metadata.set_item("Stereo.scan_flip", False)
+    return signal, truth
+
+
 def _are_parallel(truth: dict) -> bool:
     """Whether all lines have one direction, which leaves the scan rotation undetermined."""
     chords = np.array([line[-1] - line[0] for line in TrueLines.of(truth).points])
@@ -205,7 +212,7 @@ def rounding(paths: list[Path]) -> None:
     """Print how many lines get the same g.b and b from a start that differs by rounding."""
     n_lines, n_same, moves = 0, 0, []
     for path in paths:
-        signal, truth = load_scan(path)
+        signal, truth = _load_with_flip(path)
         lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
         noise = np.random.default_rng(0).normal(0, ROUNDING_NM, lines.points.shape)
         starts = lines, lines.replaced(points=lines.points + noise)

@@ -350,7 +350,10 @@ def print_result(result: Result) -> None:
     if network.match is not None:
         table = network.line_table()
         print_row("match", f"the lines {describe_explained(network.match.explained)}")
-        print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
+        if "abs_g_dot_b" in table:
+            print_row("vectors", f"|g·b| of {table.abs_g_dot_b.notna().sum()} lines, no signs")
+        else:
+            print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
     if network.series is not None:
         table = network.line_table()
         record = SeriesMetadata(network)

@@ -40,7 +40,8 @@ class Match:
         For each point of the lines, its measured contrast over its simulated one:
         about 1 for a line that is there, and 0 or less for one that is not.
     g_dot_b : (N,) ndarray
-        For each point, FS/RH along the points; NaN where it is unsure.
+        For each point, FS/RH along the points; NaN where it is unsure. If the flip or the side of
+        the focus is unknown, it is the magnitude, and the signs of `candidates` are only assumed.
     likelihood : (N, K) ndarray
         For each point, the likelihood of each of `candidates` by the contrast alone.
     candidates : (K, 3) ndarray

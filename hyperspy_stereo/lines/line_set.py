@@ -95,7 +95,7 @@ class LineSet(Calibrated, WithProvenance):
         self.fit: RefinedLines | None = None  # of a joint fit
         #: (N, 3): Burgers vector [uvw] of the step from each point to the next; NaN where unknown.
         self.burgers: np.ndarray | None = None
-        self._open_vectors: np.ndarray | None = None  # ±b of a table, which has no `series`
+        self._open_vectors: np.ndarray | None = None  # ±b of a table or of one refined scan
         #: How well the lines explain their scan; None unless they were refined against it.
         self.match: Match | None = None
         #: Where and how each scan of ``reconstruct_series`` shows the lines; else None.

@@ -28,8 +28,11 @@ from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
 from hyperspy_stereo.lines.series.depthless import lacks_depth
-from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import (
+    has_open_sign,
+    may_have_open_signs,
+    vectors_up_to_sign,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -201,7 +204,7 @@ def _to_vtp(network: LineSet) -> str:
         treatment = "They have their burgers_index and 1 in sign_is_open; their burgers is 0."
         texts["burgers_signs"] = _describe_vectors(network, treatment)
         point_arrays = {"burgers_index": index, "burgers": vectors, **point_arrays}
-        if kind_of(network).has_open_signs:
+        if may_have_open_signs(network):
             point_arrays["sign_is_open"] = has_open_sign(network).astype(np.uint8)
     if lacks_depth(network).any():
         point_arrays["has_depth"] = (~lacks_depth(network)).astype(np.uint8)
@@ -255,7 +258,7 @@ def _describe_table(network: LineSet) -> dict[str, Any]:
         stereo[LACKS_EVIDENCE] = True
     if "Series" in stereo:  # all other entries describe its arrays
         stereo["Series"] = {key: stereo["Series"].get(key) for key in ("kind", "depth_advice")}
-    if kind_of(network).has_open_signs:
+    if may_have_open_signs(network):
         treatment = "They have 1 in sign_is_open and the likelier sign in b_u b_v b_w."
         meta["burgers_signs"] = _describe_vectors(network, treatment)
     return meta

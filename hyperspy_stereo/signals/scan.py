@@ -817,7 +817,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         DislocationNetwork
             In the frame of `lines`. Its ``match`` has the measured and the simulated images and the
             fraction `explained`. ``burgers`` and ``line_table()`` give the signed vectors and g·b,
-            FS/RH along the points, and NaN where they are unsure.
+            FS/RH along the points, and NaN where they are unsure. If the flip of the detector or
+            the side of the focus is unknown, the table gives only ±b and `abs_g_dot_b`.
 
         Raises
         ------
@@ -837,6 +838,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> lines = s.reconstruct(60, defocus_sign=1)  # doctest: +SKIP
         >>> s.calibrate_crystal("Ni").refine(lines).match.plot()  # doctest: +SKIP
         """
+        from hyperspy_stereo.lines.record.signs import withhold_doubted_signs
         from hyperspy_stereo.signals.steps.reading import ScanReading
         from hyperspy_stereo.signals.steps.refining import (
             STAGES,
@@ -857,6 +859,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             refined = refined_network(reading, lines, foil, job)
         withhold_vectors(refined, self, [*(of_scan if foil is None else []), *doubts])
         widen_void_depths(add_doubts(refined, "refine", [*of_scan, *doubts]))
+        withhold_doubted_signs(refined)
         return refined
 
     def next_reflections(

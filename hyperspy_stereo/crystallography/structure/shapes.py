@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -14,11 +15,14 @@ from hyperspy_stereo.crystallography.metallurgy.glide import Glide, assume_plane
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import measure_diameters
 from hyperspy_stereo.lines.record.labels import number_rows
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, has_depths
-from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import (
+    has_unsigned_match,
+    unsigned_label,
+    vectors_up_to_sign,
+)
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
@@ -176,7 +180,7 @@ def line_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
                 "" if frame is None else loop_type(points, row["burgers_uvw"] @ frame.cell)
             )
             row["refuted"] = match.refuted is not None and bool(match.refuted[path[0]])
-            choice = ("", "") if row.get("burgers") else _open_choice(match, path[0], frame)
+            choice = ("", "") if row.get("burgers") else _open_choice(network, path[0], frame)
             row["candidates"], row["next_g"] = choice
         rows.append(row)
     columns = [*TABLE_COLUMNS, *(CRYSTAL_COLUMNS if frame else ())]
@@ -190,6 +194,9 @@ def line_table(network: LineSet, frame: CrystalFrame | None) -> pd.DataFrame:
     if np.isfinite(diameter_errors).any():
         columns.append("diameter_error")
     table = LineTable(rows, columns=columns)
+    if has_unsigned_match(network):
+        table.insert(columns.index("g_dot_b"), "abs_g_dot_b", table["g_dot_b"])
+        table["g_dot_b"] = np.nan
     if (is_depthless := find_depthless_lines(network)).any():
         for name in table.columns.intersection(SPATIAL_COLUMNS):
             table.loc[is_depthless, name] = "" if name in ("direction", "plane") else np.nan
@@ -211,22 +218,36 @@ def judge_points(network: LineSet, frame: CrystalFrame | None) -> dict[int, Glid
     return glides
 
 
-def _open_choice(match: Match, point: int, frame: CrystalFrame | None) -> tuple[str, str]:
+def _open_choice(network: LineSet, point: int, frame: CrystalFrame | None) -> tuple[str, str]:
     """Return the vectors that a line with a known g.b may have, and the reflection to decide."""
-    if frame is None or match.probability is None or match.next_g is None:
+    match = network.match
+    if frame is None or match is None or match.probability is None or match.next_g is None:
         return "", ""
     if np.isnan(match.g_dot_b[point]):
         return "", ""
     hkl = match.next_g[point]
     reflection = plane_label(hkl.astype(int).tolist(), frame.hexagonal) if hkl.any() else ""
-    return candidate_labels(match.candidates, match.probability[point], frame), reflection
+    return candidate_labels(*match_candidates(network, point, frame)), reflection
 
 
-def candidate_labels(candidates: np.ndarray, probability: np.ndarray, frame: CrystalFrame) -> str:
-    """Return the likeliest of some vectors (K, 3) with their probabilities, as text."""
+def match_candidates(
+    network: LineSet, point: int, frame: CrystalFrame
+) -> tuple[list[str], np.ndarray]:
+    """Return the labels of the vectors that a refined point may have, and their probabilities."""
+    match = network.match
+    assert match is not None and match.probability is not None
+    if not has_unsigned_match(network):
+        return [frame.vector_label(uvw) for uvw in match.candidates], match.probability[point]
+    labels = [unsigned_label(uvw, frame) for uvw in match.candidates]
+    distinct, index = np.unique(labels, return_inverse=True)
+    return distinct.tolist(), np.bincount(index, match.probability[point])
+
+
+def candidate_labels(labels: Sequence[str], probability: np.ndarray) -> str:
+    """Return the likeliest of some vectors with their probabilities, as text."""
     likeliest = np.argsort(-probability, kind="stable")
     listed = likeliest[probability[likeliest] >= MIN_LISTED_PROBABILITY]
-    return ", ".join(f"{frame.vector_label(candidates[k])} {probability[k]:.0%}" for k in listed)
+    return ", ".join(f"{labels[k]} {probability[k]:.0%}" for k in listed)
 
 
 def loop_type(points: np.ndarray, burgers: np.ndarray) -> str:

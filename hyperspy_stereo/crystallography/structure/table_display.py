@@ -14,6 +14,7 @@ LEADING = (
     "diameter",
     "diameter_error",
     "burgers",
+    "abs_g_dot_b",
     "g_dot_b",
     "g_dot_b_probability",
     "support",

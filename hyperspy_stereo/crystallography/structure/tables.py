@@ -67,7 +67,7 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
         row["candidates"] = (
             ""
             if is_sure or frame is None
-            else candidate_labels(series.candidates, probability, frame)
+            else candidate_labels([*map(frame.vector_label, series.candidates)], probability)
         )
         if is_foreign[number]:
             row["candidates"] = "none fits"

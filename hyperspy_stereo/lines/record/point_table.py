@@ -9,8 +9,11 @@ import numpy as np
 from hyperspy_stereo.lines.record.edited_table import MAX_DISAGREEMENT_PX, renumber_lines
 from hyperspy_stereo.lines.record.labels import labels_of, names_of, set_labels, set_name
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
-from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import (
+    has_open_sign,
+    may_have_open_signs,
+    vectors_up_to_sign,
+)
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 
@@ -37,7 +40,7 @@ def tabulate_points(network: LineSet) -> pd.DataFrame:
     if network.burgers is not None:
         table["point"] = np.arange(len(lines)) - np.searchsorted(lines, lines)
         table[list(VECTOR_COLUMNS)] = np.nan_to_num(vectors_up_to_sign(network))
-    if kind_of(network).has_open_signs:
+    if may_have_open_signs(network):
         table["sign_is_open"] = has_open_sign(network).astype(int)
     if lacks_depth(network).any():
         table["has_depth"] = (~lacks_depth(network)).astype(int)

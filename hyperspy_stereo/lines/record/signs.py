@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -23,6 +24,19 @@ DOUBTS_OF_SIGNS = {
     DoubtCode.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
     DoubtCode.G_UNCHECKED: "the direction of g was not checked",
 }
+
+
+def set_signed_vectors(network: LineSet, burgers: np.ndarray) -> None:
+    """Replace all vectors of a network, also those given as ±b, by signed ones (N, 3)."""
+    network.burgers, network._open_vectors = burgers, None
+
+
+def withhold_doubted_signs(network: LineSet) -> None:
+    """Leave a refined scan only ±b and the magnitude of g·b if its calibration is in doubt."""
+    if network.match is not None and _find_doubts(network):
+        network._open_vectors = vectors_up_to_sign(network)
+        network.burgers = np.full(network.points.shape, np.nan)
+        network.match = replace(network.match, g_dot_b=np.abs(network.match.g_dot_b))
 
 
 def describe_signs(network: LineSet) -> str:

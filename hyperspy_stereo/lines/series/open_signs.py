@@ -1,4 +1,4 @@
-"""Burgers vectors that a series of images decides but for their sign, and which are given as ±b."""
+"""Burgers vectors that are decided but for their sign, and which are given as ±b."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
     """Return the vector (N, 3) with its likelier sign where it is given as ±b; elsewhere NaN.
 
     A vector is given as ±b if it has no signed one, but b and -b together reach the recorded
-    ``min_probability``. Only networks of images have such vectors. `points` selects the rows.
+    ``min_probability``, or if the calibration of a scan leaves all signs open. `points` selects
+    the rows.
     """
     if network._open_vectors is not None:
         return network._open_vectors[points]
@@ -61,6 +62,16 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
     return vectors
 
 
+def may_have_open_signs(network: LineSet) -> bool:
+    """Return whether a network is of a kind that gives vectors as ±b."""
+    return kind_of(network).has_open_signs or network._open_vectors is not None
+
+
+def has_unsigned_match(network: LineSet) -> bool:
+    """Return whether the fit to one scan has given only ±b and the magnitude of g·b."""
+    return network.match is not None and network._open_vectors is not None
+
+
 def has_open_sign(network: LineSet) -> np.ndarray:
     """Return which points (N,) have a vector that is given as ±b."""
     return np.isfinite(open_sign_vectors(network)[:, 0])
@@ -77,6 +88,13 @@ def vectors_up_to_sign(network: LineSet, points: np.ndarray | slice = ALL) -> np
     if network.burgers is None:
         return vectors
     return np.where(np.isnan(network.burgers[points]), vectors, network.burgers[points])
+
+
+def format_g_dot_b(g_dot_b: float, network: LineSet) -> str:
+    """Return a value of g·b with its sign, or with ± if the network leaves that open."""
+    if g_dot_b == 0:
+        return "0"
+    return f"±{g_dot_b:g}" if has_unsigned_match(network) else f"{g_dot_b:+g}"
 
 
 def unsigned_label(uvw: np.ndarray, frame: CrystalFrame | None) -> str:

@@ -20,6 +20,7 @@ from hyperspy_stereo.crystal.indices import plane_text, vector_text
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import titles_of
 from hyperspy_stereo.lines.series.depthless import has_depths
+from hyperspy_stereo.lines.series.open_signs import format_g_dot_b
 from hyperspy_stereo.lines.series.record import (
     UNKNOWN_G,
     first_image,
@@ -207,12 +208,12 @@ def _line_texts(network: DislocationNetwork, vectors: bool) -> list[str]:
     if not vectors or network.burgers is None or network.crystal_frame is None:
         return texts
     table = network.line_table()
-    products = table.get("g_dot_b", np.full(len(table), np.nan))
+    products = table.get("abs_g_dot_b", table.get("g_dot_b", np.full(len(table), np.nan)))
     for number, (vector, g_dot_b) in enumerate(zip(table["burgers"], products, strict=True)):
         if vector:
             texts[number] += f": {vector_text(vector)}"
         elif np.isfinite(g_dot_b):
-            texts[number] += f": g·b = {g_dot_b:+g}".replace("-", "−")
+            texts[number] += f": g·b = {format_g_dot_b(g_dot_b, network)}".replace("-", "−")
         elif "refuted" in table and table["refuted"][number]:
             texts[number] += ": refuted"
     return texts

@@ -10,7 +10,9 @@ from matplotlib.figure import Figure
 from scipy import ndimage
 
 from hyperspy_stereo.crystal.indices import plane_text, vector_text
+from hyperspy_stereo.crystallography.structure.shapes import match_candidates
 from hyperspy_stereo.geometry.polyline import evenly, tangents
+from hyperspy_stereo.lines.series.open_signs import format_g_dot_b, vectors_up_to_sign
 from hyperspy_stereo.plotting.report.match import SMOOTHING_PX
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 
@@ -67,16 +69,17 @@ def _draw_candidates(ax: Axes, network: DislocationNetwork, points: np.ndarray) 
     assert match is not None
     ax.set_axis_off()
     g_dot_b = match.g_dot_b[first]
-    product = "g·b unsure" if np.isnan(g_dot_b) else f"g·b = {g_dot_b:+g}".replace("-", "−")
+    product = "g·b unsure" if np.isnan(g_dot_b) else f"g·b = {format_g_dot_b(g_dot_b, network)}"
+    product = product.replace("-", "−")
     ax.set_title(f"support {match.support[points].mean():.2f}, {product}", size=9)
     if frame is None or match.probability is None or match.next_g is None:
         return
-    probability = match.probability[first]
-    is_given = network.burgers is not None and np.isfinite(network.burgers[first]).all()
+    labels, probability = match_candidates(network, first, frame)
+    is_given = np.isfinite(vectors_up_to_sign(network)[first]).all()
     for rank, candidate in enumerate(np.argsort(-probability, kind="stable")[:MAX_CANDIDATES]):
         colour = SELECTED if is_given and rank == 0 else OKABE_ITO["sky"]
         ax.barh(rank, probability[candidate], 0.6, color=colour)
-        label = vector_text(frame.vector_label(match.candidates[candidate]))
+        label = vector_text(labels[candidate])
         ax.text(-0.04, rank, label, size=10, ha="right", va="center")
         ax.text(probability[candidate], rank, f" {probability[candidate]:.0%}", size=9, va="center")
     if not is_given and np.isfinite(g_dot_b) and match.next_g[first].any():

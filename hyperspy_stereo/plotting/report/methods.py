@@ -14,6 +14,7 @@ import numpy as np
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
 from hyperspy_stereo.lines.density import LACKS_EVIDENCE
+from hyperspy_stereo.lines.record.signs import DOUBTS_OF_SIGNS
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import recording_noun
@@ -168,7 +169,7 @@ def _assumptions(stereo: dict[str, Any]) -> list[str]:
         )
     how = {"given": "as the user stated", "measured": "as its parallax showed"}.get(
         stereo.get("scan_flip_source", ""),
-        "which was assumed; otherwise the signs of all Burgers vectors are reversed",
+        "which was assumed, so that the signs of Burgers vectors are not known",
     )
     is_mirrored = "mirrored" if stereo.get("scan_flip") else "not mirrored"
     return [*sentences, f"The detector was {is_mirrored} against the scan, {how}."]
@@ -360,8 +361,10 @@ def _refinement(stereo: dict[str, Any], series: SeriesMetadata) -> list[str]:
     slab = f", whose thickness was given as {thickness:.0f} nm" if thickness else ""
     n_cuts = len(fit.get("cut_from", []))
     unchecked = ["The orientation was given, and the mean pattern could not confirm it."]
+    is_signed = not doubt_codes_in_record(stereo) & DOUBTS_OF_SIGNS.keys()
+    vectors = "Signed Burgers vectors (FS/RH)" if is_signed else "Burgers vectors up to their sign"
     assigned = (
-        "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
+        f"{vectors} were assigned from that contrast and from glide planes, "
         f"where one had a probability of {fit['min_probability']:.0%} or more."
     )
     return [

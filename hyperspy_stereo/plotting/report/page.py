@@ -46,8 +46,8 @@ from hyperspy_stereo.runtime.markup import html_list, html_paragraphs, html_tabl
 from hyperspy_stereo.runtime.progress import announce
 
 CRYSTAL_COLUMNS = (
-    *("burgers", "g_dot_b", "g_dot_b_probability", "support", "refuted", "character"),
-    *("direction", "plane", "plane_error", "loop", "next_g", "candidates"),
+    *("burgers", "abs_g_dot_b", "g_dot_b", "g_dot_b_probability", "support", "refuted"),
+    *("character", "direction", "plane", "plane_error", "loop", "next_g", "candidates"),
 )
 
 

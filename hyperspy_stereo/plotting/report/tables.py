@@ -12,7 +12,12 @@ from hyperspy_stereo.runtime.markup import html_paragraphs, render
 
 MAX_ROWS = 500
 MAX_UNSCROLLED_ROWS = 60
-HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b", "g_dot_b_probability": "P(g·b)"}
+HEADS = {
+    "burgers": "Burgers vector",
+    "abs_g_dot_b": "|g·b|",
+    "g_dot_b": "g·b",
+    "g_dot_b_probability": "P(g·b)",
+}
 UNLISTED_SETTINGS = ("warnings", "doubts", "edits", "notes", "poses", "fingerprints", "reachable_g")
 
 

@@ -279,9 +279,10 @@ class DislocationNetwork(LineSet):
         there; whether it is `refuted`; the signed `g_dot_b` with its `g_dot_b_probability`; and
         `loop`, "interstitial" or "vacancy" for a closed line whose vector leaves its plane. Where
         only g·b is known, `candidates` lists the vectors with their probabilities, and `next_g`
-        names the reflection that would decide. Once lines were deleted in the inspector, `label` is
-        the number that figures print, and `line` remains the index. A notebook shows the most
-        important columns first, with their units.
+        names the reflection that would decide. If the flip or the side of the focus is unknown,
+        vectors are ±b, and `abs_g_dot_b` takes the place of `g_dot_b`. Once lines were deleted in
+        the inspector, `label` is the number that figures print, and `line` remains the index. A
+        notebook shows the most important columns first, with their units.
 
         A line with a Burgers vector has the `plane` of :meth:`dislocation_table`. For a series of
         images, a vector whose sign is open is given as "±1/2[110]".

@@ -33,6 +33,7 @@ from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.signs import set_signed_vectors
 from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, doubts_of, set_doubts
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt
@@ -103,7 +104,10 @@ def refined_network(
     if given_thickness is not None:
         inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
-    if is_whole and last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points]):
+    is_same = last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points])
+    flip_source = scan_state.flip_source(scan)
+    is_flip_new = DoubtCode.FLIP_UNKNOWN in doubt_codes_of(lines) and flip_source != "assumed"
+    if is_whole and is_same and not is_flip_new:
         return lines.replaced()
     job.begin("Fitting the contrast")
     result = refine_lines(views, start, joins, cores, foil, row, given_thickness)
@@ -117,6 +121,10 @@ def refined_network(
     warn_of_refuted_lines(network)
     if lines.series is not None:
         _leave_series(network)
+    if is_flip_new:
+        doubts = doubts_of(network)
+        set_doubts(network, [doubt for doubt in doubts if doubt.code != DoubtCode.FLIP_UNKNOWN])
+        network.note(scan_flip_source=flip_source)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -157,7 +165,7 @@ def withhold_vectors(network: DislocationNetwork, scan: Signal2D, doubts: list[D
     """Take away the vectors of a fit if its reflection is in doubt, or its noise is off."""
     is_doubted = any(doubt.code == DoubtCode.REFLECTION_CONTRADICTED for doubt in doubts)
     if network.burgers is not None and (is_doubted or scan.metadata.has_item(PATTERN_GAIN)):
-        network.burgers = np.full(network.burgers.shape, np.nan)
+        set_signed_vectors(network, np.full(network.burgers.shape, np.nan))
 
 
 def _leave_series(network: DislocationNetwork) -> None:
@@ -280,5 +288,6 @@ def _in_frame_of(
         sigma=joined("sigma") / nm_per_unit,
         confidence=joined("confidence"),
     )
-    network.match, network.burgers, network.series = result.match, result.burgers, None
+    network.match, network.series = result.match, None
+    set_signed_vectors(network, result.burgers)
     return network

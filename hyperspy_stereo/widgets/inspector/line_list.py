@@ -13,7 +13,7 @@ from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.record.labels import labels_of, list_named_lines, titles_of
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import has_depths
-from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
+from hyperspy_stereo.lines.series.open_signs import format_g_dot_b, open_sign_vectors
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 ROW, ROW_WITHOUT_G_DOT_B = "{:>4} {:>6} {:>5} {:>3} {}", "{0:>4} {1:>6} {2:>5} {4}"
@@ -72,7 +72,7 @@ class LineList:
                 f"{'!' if has_jump[number] else ''}{titles[number]}",
                 _short(lengths[number]),
                 "–" if np.isnan(depths[path]).any() else _short(depths[path].mean()),
-                "" if np.isnan(order) else f"{order:+g}" if order else "0",
+                "" if np.isnan(order) else format_g_dot_b(order, lines),
                 verdict,
             )
             options.append((_unbroken(text), number))
