@@ -84,9 +84,8 @@ def counts_by_cross_section(
     offset_sigma = support_error / scale / per_atom
     total_sigma = np.zeros(len(table))
     for rows in table.groupby("frame").indices.values():
-        total_sigma[rows] = np.hypot(
-            counting.total_atoms(chance[rows])[1], offset_sigma[rows].sum()
-        )
+        _, independent_sigma = counting.total_atoms(chance[rows])
+        total_sigma[rows] = np.hypot(independent_sigma, offset_sigma[rows].sum())
     widened = counting.blurred_by_offset(chance, offset_sigma)
     return summarise_counts(widened, crystal, chance.argmax(axis=1)) | {"total_sigma": total_sigma}
 

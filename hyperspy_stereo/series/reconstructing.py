@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.detection.detector import check_artefacts
+from hyperspy_stereo.lines.record.signs import withhold_doubted_signs
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.runtime.doubt_records import set_doubts
 from hyperspy_stereo.runtime.doubts import report_doubts
@@ -277,6 +278,7 @@ def reconstruct_series(
         report_doubts(remarks.doubts)
     set_doubts(network, remarks.doubts)
     widen_void_depths(network)
+    withhold_doubted_signs(network)
     return network
 
 

@@ -502,3 +502,18 @@ def test_a_fit_with_too_little_contrast_is_named_so(tmp_path, reports_without_fi
         assert "too little contrast to judge" in repr(lines)
         assert "too little contrast" in methods_of(lines, "Dislocations")[0]
         assert "nan%" not in lines.report(tmp_path / "report.html").read_text("utf-8")
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_series_without_the_side_of_its_focus_gives_no_signs(tmp_path):
+    given = scans()
+    network = reconstruct_series(given, "Ni", recorded()[1][0]["alpha_mrad"])
+    refitted = network.inspect(given).refine().lines
+    reopened = load(network.save(tmp_path / "network.csv"))
+    for lines in (network, refitted, network.with_min_probability(0.5), reopened):
+        labels = list(filter(None, lines.line_table().burgers))
+        assert np.isnan(lines.burgers).all()
+        assert labels and all(label.startswith("±") for label in labels)
+    assert "Only ±b is given" in network.report(tmp_path / "report.html").read_text(
+        encoding="utf-8"
+    )

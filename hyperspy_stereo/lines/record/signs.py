@@ -10,20 +10,16 @@ import numpy as np
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import (
+    DOUBTS_OF_SIGNS,
+    has_doubted_signs,
+    lines_with_open_sign,
+    vectors_up_to_sign,
+)
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
-from hyperspy_stereo.runtime.doubts import DoubtCode
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
-
-DOUBTS_OF_SIGNS = {
-    DoubtCode.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
-    DoubtCode.DEPTHS_MIRRORED: "the depths may be mirrored",
-    DoubtCode.FLIP_UNKNOWN: "the detector may be mirrored",
-    DoubtCode.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
-    DoubtCode.G_UNCHECKED: "the direction of g was not checked",
-}
 
 
 def set_signed_vectors(network: LineSet, burgers: np.ndarray) -> None:
@@ -32,11 +28,13 @@ def set_signed_vectors(network: LineSet, burgers: np.ndarray) -> None:
 
 
 def withhold_doubted_signs(network: LineSet) -> None:
-    """Leave a refined scan only ±b and the magnitude of g·b if its calibration is in doubt."""
-    if network.match is not None and _find_doubts(network):
+    """Leave the lines of scans only ±b if their calibration is in doubt; of one scan, |g·b|."""
+    if network.burgers is None or not has_doubted_signs(network):
+        return
+    if network.match is not None:  # a series derives its ±b from its probabilities
         network._open_vectors = vectors_up_to_sign(network)
-        network.burgers = np.full(network.points.shape, np.nan)
         network.match = replace(network.match, g_dot_b=np.abs(network.match.g_dot_b))
+    network.burgers = np.full(network.burgers.shape, np.nan)
 
 
 def describe_signs(network: LineSet) -> str:

@@ -12,6 +12,8 @@ from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.record import is_by_geometry
+from hyperspy_stereo.runtime.doubts import DoubtCode
+from hyperspy_stereo.runtime.provenance import stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.frame import CrystalFrame
@@ -21,6 +23,13 @@ MAX_INDEX_ERROR = 1e-4  # of two candidates that are opposite
 MIN_PROBABILITY = 0.8  # of a vector that images give by default; over nine in ten are then right
 MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast, whatever the user asks of ±b
 ALL = slice(None)
+DOUBTS_OF_SIGNS = {
+    DoubtCode.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
+    DoubtCode.DEPTHS_MIRRORED: "the depths may be mirrored",
+    DoubtCode.FLIP_UNKNOWN: "the detector may be mirrored",
+    DoubtCode.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
+    DoubtCode.G_UNCHECKED: "the direction of g was not checked",
+}
 
 
 def min_signed_probability(network: LineSet, min_probability: float | None = None) -> float:
@@ -29,7 +38,7 @@ def min_signed_probability(network: LineSet, min_probability: float | None = Non
     It is infinite while the mirror image or the sign of g is open. `min_probability` is that of
     ±b, by default as it is recorded.
     """
-    if len(SeriesMetadata(network).open) or not has_depths(network):
+    if len(SeriesMetadata(network).open) or not has_depths(network) or has_doubted_signs(network):
         return np.inf
     if min_probability is None:
         min_probability = SeriesMetadata(network).min_probability
@@ -40,14 +49,13 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
     """Return the vector (N, 3) with its likelier sign where it is given as ±b; elsewhere NaN.
 
     A vector is given as ±b if it has no signed one, but b and -b together reach the recorded
-    ``min_probability``, or if the calibration of a scan leaves all signs open. `points` selects
-    the rows.
+    ``min_probability``, or if one scan has given it without its sign. `points` selects the rows.
     """
     if network._open_vectors is not None:
         return network._open_vectors[points]
     vectors = np.full(network.points[points].shape, np.nan)
     series = network.series
-    if series is None or network.burgers is None or not kind_of(network).has_open_signs:
+    if series is None or network.burgers is None or not may_have_open_signs(network):
         return vectors
     if len(series.candidates) == 0:
         return vectors
@@ -64,7 +72,15 @@ def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.
 
 def may_have_open_signs(network: LineSet) -> bool:
     """Return whether a network is of a kind that gives vectors as ±b."""
-    return kind_of(network).has_open_signs or network._open_vectors is not None
+    if kind_of(network).has_open_signs or network._open_vectors is not None:
+        return True
+    return network.series is not None and has_doubted_signs(network)
+
+
+def has_doubted_signs(network: LineSet) -> bool:
+    """Return whether the calibration of the scans may have reversed all signs."""
+    # Tables ask for each line, and `doubt_codes_of` would copy the whole record.
+    return any(stereo_entry(network, "doubts", code, default=None) for code in DOUBTS_OF_SIGNS)
 
 
 def has_unsigned_match(network: LineSet) -> bool:

@@ -14,9 +14,9 @@ import numpy as np
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
 from hyperspy_stereo.lines.density import LACKS_EVIDENCE
-from hyperspy_stereo.lines.record.signs import DOUBTS_OF_SIGNS
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.open_signs import DOUBTS_OF_SIGNS
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.plotting.report import image_methods
 from hyperspy_stereo.plotting.report.series_methods import (
@@ -361,7 +361,7 @@ def _refinement(stereo: dict[str, Any], series: SeriesMetadata) -> list[str]:
     slab = f", whose thickness was given as {thickness:.0f} nm" if thickness else ""
     n_cuts = len(fit.get("cut_from", []))
     unchecked = ["The orientation was given, and the mean pattern could not confirm it."]
-    is_signed = not doubt_codes_in_record(stereo) & DOUBTS_OF_SIGNS.keys()
+    is_signed = doubt_codes_in_record(stereo).isdisjoint(DOUBTS_OF_SIGNS)
     vectors = "Signed Burgers vectors (FS/RH)" if is_signed else "Burgers vectors up to their sign"
     assigned = (
         f"{vectors} were assigned from that contrast and from glide planes, "

@@ -9,9 +9,12 @@ import numpy as np
 
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.open_signs import has_doubted_signs
 from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
 from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.runtime.summaries import format_explained
+
+SIGNS_ARE_OPEN = "Only ±b is given, as the calibration may have reversed all signs."
 
 
 def describe_series(series: SeriesMetadata) -> list[str]:
@@ -47,6 +50,7 @@ def _joint_fit(series: SeriesMetadata) -> list[str]:
         "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
         "under conservation of b. A vector is given if its probability, calibrated on simulated "
         f"series, is {series.min_probability:.0%} or more.",
+        *([SIGNS_ARE_OPEN] if has_doubted_signs(series.network) else []),
     ]
 
 

@@ -10,8 +10,7 @@ from scipy.spatial.distance import cdist
 from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import apply_conservation
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
-from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.open_signs import min_signed_probability
+from hyperspy_stereo.lines.series.open_signs import may_have_open_signs, min_signed_probability
 from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
@@ -113,7 +112,7 @@ def _revise(
     unranked = UNRANKED_PROBABILITY * (energies.min() / energies) ** ENERGY_EXPONENT
     weights = (probability + unranked * MISJUDGED_ODDS**before) * MISJUDGED_ODDS ** (after - before)
     weights[by_user > 0] = 0
-    if kind_of(network).has_open_signs and weights.argmax() != probability.argmax():
+    if may_have_open_signs(network) and weights.argmax() != probability.argmax():
         opposite = cdist(series.candidates, -series.candidates).argmin(axis=1)
         weights += weights[opposite]  # a verdict says nothing of the sign of the new vector
     total = max(probability.sum(), INSPECTED_PROBABILITY if by_user.any() else 0)

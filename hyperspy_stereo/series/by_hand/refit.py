@@ -41,6 +41,7 @@ from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.signs import withhold_doubted_signs
 from hyperspy_stereo.lines.record.void_depths import has_void_depths
 from hyperspy_stereo.lines.series.depthless import lacks_depth, require_depths
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
@@ -220,6 +221,7 @@ def _hand_on_decisions(
     is_by_hand = choices_of(series) == Choice.HAND
     firsts = [stretch.points[0] for stretch in stretches]
     choices = Choice.HAND * is_by_hand[firsts]
+    withhold_doubted_signs(after)
     assert before.burgers is not None and after.burgers is not None
     sources = np.take(firsts, after.line_index)
     after.burgers = np.where(is_by_hand[sources, None], before.burgers[sources], after.burgers)
