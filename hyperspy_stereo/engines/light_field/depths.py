@@ -72,8 +72,10 @@ class Section:
             .repeat(cores.bins_per_plane, axis=1)
             for channels in (DEPTH_GRADIENT, SIGN_GRADIENT)
         )
-        in_bins = (cores.faces[:, y, x] - cores.first_depth) / cores.bin_depth
-        faces = np.where(cores.inside[y, x], in_bins, [[-0.5], [n_bins - 0.5]])
+        top, bottom = along_path = cores.faces[:, y, x]
+        in_bins = (along_path - cores.first_depth) / cores.bin_depth
+        is_inside = top != bottom  # `cores.inside` would compare the whole field for each path
+        faces = np.where(is_inside, in_bins, [[-0.5], [n_bins - 0.5]])
         profiles /= presence[:, None]
         return cls(xy, presence, profiles, slopes, faces, signs, cores.calibration.sigma_scale)
 
