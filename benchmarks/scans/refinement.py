@@ -44,6 +44,7 @@ from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.lines.series.open_signs import has_unsigned_match
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 MIN_RIGHT = 0.7  # of a line, true or reported, that counts as having its vector
@@ -74,7 +75,10 @@ def nominal_foil(truth: dict) -> FoilOrientation:
 
 def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
     """Return for g.b and b (2, 5): true lines, those named, values given, right, named in part."""
-    return judged(network, truth, network.match.g_dot_b, network.burgers)[0]
+    g_dot_b = network.match.g_dot_b
+    if has_unsigned_match(network):
+        g_dot_b = np.full(len(g_dot_b), np.nan)
+    return judged(network, truth, g_dot_b, network.burgers)[0]
 
 
 def stated_and_right(network: DislocationNetwork, truth: dict) -> np.ndarray:
