@@ -54,6 +54,15 @@ def test_a_file_keeps_the_signs_open(unsigned, tmp_path, suffix):
     assert reopened.line_table().burgers.tolist() == unsigned.line_table().burgers.tolist()
 
 
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.runtime.warning_classes.RecordedWarning")
+def test_a_file_for_paradis_has_all_lines_with_one_assumed_sign(signed, unsigned, tmp_path):
+    with pytest.warns(CalibrationWarning, match="reversed together"):
+        text = unsigned.save(tmp_path / "unsigned.data").read_text(encoding="utf-8")
+    expected = signed.save(tmp_path / "signed.data").read_text(encoding="utf-8")
+    assert text.partition("nodalData")[2] == expected.partition("nodalData")[2]
+    assert "Signs of b are not known" in text
+
+
 def test_refining_again_gives_the_signs_once_the_flip_is_known(unsigned):
     scan = crop_without_flip()
     again = scan.refine(unsigned, ORIENTATION)

@@ -25,11 +25,15 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.polyline import loop_diameter, periodic_parts
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
-from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
+from hyperspy_stereo.lines.series.open_signs import (
+    has_doubted_signs,
+    lines_with_open_sign,
+    vectors_up_to_sign,
+)
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
-from hyperspy_stereo.runtime.warning_classes import RecordedWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
@@ -39,6 +43,10 @@ MAX_IMBALANCE = 1e-6  # of the Burgers vectors at a free node, in units of b
 MIN_SINE = 0.05  # between b and a segment, below which that is a screw without a plane of its own
 NODE_SPACING_PX = 8.0
 MIN_NODE_SPACING_B = 20.0
+COMMON_SIGN = (
+    "A .data file cannot say +/-b, so its signs are those of the assumed calibration. They may all "
+    "be reversed together, which reverses the glide under an applied stress."
+)
 
 Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first to the second
 
@@ -46,12 +54,15 @@ Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first
 def data_text(network: LineSet) -> str:
     """Return the text of a file on the crystal's axes, with few nodes that lie in slip planes.
 
-    Lines of unknown vector are left out, with a warning. So are those with ±b: the sign decides
-    which way a line glides.
+    Lines of unknown vector are left out, with a warning. So are those with a ±b of their own: the
+    sign decides which way a line glides. The open sign of scans is common to all lines, which
+    therefore still fit together, and are written.
     """
     nanometres = nanometres_per_unit(network, ".data")
     frame = network.crystal_frame
-    if network.burgers is None or frame is None or np.isnan(network.burgers).all():
+    is_sign_common = has_doubted_signs(network)
+    burgers = vectors_up_to_sign(network) if is_sign_common else network.burgers
+    if burgers is None or frame is None or np.isnan(burgers).all():
         if lines_with_open_sign(network):
             raise ValueError(
                 "A .data file needs signed Burgers vectors, and this network knows its vectors "
@@ -61,7 +72,9 @@ def data_text(network: LineSet) -> str:
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
             "reconstruct_series(), or write a .ca file."
         )
-    vectors = network.burgers @ frame.cell
+    if is_sign_common:
+        report_doubt(COMMON_SIGN, CalibrationWarning)
+    vectors = burgers @ frame.cell
     magnitude = float(np.nanmin(np.linalg.norm(vectors, axis=1)))
     measured = _measured_arms(network, vectors)
     if not any(measured.values()):
@@ -96,7 +109,8 @@ def data_text(network: LineSet) -> str:
     positions = points @ axes.T * nanometres / magnitude
     low, high = enclosing_box(positions[nodes])
     lines = [_as_ranges([tag[node] for node in path]) for path in paths]
-    signs = [describe_signs(network), *describe_open_signs(network, "They are left out.")]
+    treatment = COMMON_SIGN if is_sign_common else "They are left out."
+    signs = [describe_signs(network), *describe_open_signs(network, treatment)]
     rows = [
         f"# burgMag = {magnitude * METRES['nm']:.12g}",
         *(f"# {part}" for part in wrap(" ".join(signs), LINE_LENGTH)),
