@@ -105,8 +105,8 @@ def refined_network(
         inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
     is_same = last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points])
-    flip_source = scan_state.flip_source(scan)
-    is_flip_new = DoubtCode.FLIP_UNKNOWN in doubt_codes_of(lines) and flip_source != "assumed"
+    is_flip_known = scan_state.flip_source(scan) != "assumed"
+    is_flip_new = is_flip_known and DoubtCode.FLIP_UNKNOWN in doubt_codes_of(lines)
     if is_whole and is_same and not is_flip_new:
         return lines.replaced()
     job.begin("Fitting the contrast")
@@ -122,9 +122,7 @@ def refined_network(
     if lines.series is not None:
         _leave_series(network)
     if is_flip_new:
-        doubts = doubts_of(network)
-        set_doubts(network, [doubt for doubt in doubts if doubt.code != DoubtCode.FLIP_UNKNOWN])
-        network.note(scan_flip_source=flip_source)
+        _settle_flip(network, scan)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -166,6 +164,15 @@ def withhold_vectors(network: DislocationNetwork, scan: Signal2D, doubts: list[D
     is_doubted = any(doubt.code == DoubtCode.REFLECTION_CONTRADICTED for doubt in doubts)
     if network.burgers is not None and (is_doubted or scan.metadata.has_item(PATTERN_GAIN)):
         set_signed_vectors(network, np.full(network.burgers.shape, np.nan))
+
+
+def _settle_flip(network: DislocationNetwork, scan: Signal2D) -> None:
+    """End the doubt about the flip, which the scan has been given since the lines were traced."""
+    doubts = doubts_of(network)
+    set_doubts(network, [doubt for doubt in doubts if doubt.code != DoubtCode.FLIP_UNKNOWN])
+    # The recorded rotation holds only for the recorded flip, so that the flip itself stays.
+    if network.metadata.get_item("Stereo.scan_flip") == scan.metadata.Stereo.scan_flip:
+        network.note(scan_flip_source=scan_state.flip_source(scan))
 
 
 def _leave_series(network: DislocationNetwork) -> None:

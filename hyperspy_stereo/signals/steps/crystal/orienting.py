@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
 FLIP_UNKNOWN = Doubt(
     "It is not known whether the detector is mirrored against the scan, and this scan does not "
-    "show it. So b and g·b get no sign, and Miller indices may be those of a mirror "
-    "image. Measure it once on a calibration specimen, and give calibrate_rotation(scan_flip=...).",
+    "show it. So b and g·b get no sign, and Miller indices may be those of a mirror image. "
+    "Measure it once on a calibration specimen, and give calibrate_rotation(scan_flip=...).",
     CalibrationWarning,
     DoubtCode.FLIP_UNKNOWN,
 )
