@@ -143,6 +143,7 @@ REPEATED_CELLS = {
         "`three scans": cells_of_a_route("20 own series", SIGNED),
         "`eight micrographs": cells_of_a_route(EIGHT_IMAGES, UNSIGNED),
         "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
+        "`six micrographs": cells_of_a_route("20 own areas", SIGNED),
         "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
         "Expect false lines": [UNSEEN_LENGTH],
         "three marks": [[*MARKED, percent("three", "true length lost")]],
