@@ -32,13 +32,14 @@ from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_a
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.orientation_frames import in_scan
+from hyperspy_stereo.lines.record import refits
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.record.signs import set_signed_vectors
 from hyperspy_stereo.lines.record.void_depths import has_void_depths
-from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubt
 from hyperspy_stereo.runtime.units import METRES
-from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -105,8 +106,8 @@ def refined_network(
         inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
     is_same = last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points])
-    is_flip_known = scan_state.flip_source(scan) != "assumed"
-    is_flip_new = is_flip_known and DoubtCode.FLIP_UNKNOWN in doubt_codes_of(lines)
+    flip_source = scan_state.flip_source(scan)
+    is_flip_new = flip_source != "assumed" and DoubtCode.FLIP_UNKNOWN in doubt_codes_of(lines)
     if is_whole and is_same and not is_flip_new:
         return lines.replaced()
     job.begin("Fitting the contrast")
@@ -120,9 +121,9 @@ def refined_network(
     close_junctions(lines, network, result.origins)
     warn_of_refuted_lines(network)
     if lines.series is not None:
-        _leave_series(network)
+        refits.leave_series(network)
     if is_flip_new:
-        _settle_flip(network, scan)
+        refits.settle_flip(network, scan.metadata.Stereo.scan_flip, flip_source)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -145,7 +146,7 @@ def refined_network(
             "explained": result.match.explained,
             "applied": result.applied,
             "edits_before": len(record.get("edits", [])),
-            "earlier_fits": _earlier_fits(last_fit),
+            "earlier_fits": refits.list_earlier_fits(last_fit),
             "digest": digest_of([*inputs, network.points]),
             "thickness_nm": thickness,
             "foil_slope": result.state.model.foil.slope,
@@ -164,38 +165,6 @@ def withhold_vectors(network: DislocationNetwork, scan: Signal2D, doubts: list[D
     is_doubted = any(doubt.code == DoubtCode.REFLECTION_CONTRADICTED for doubt in doubts)
     if network.burgers is not None and (is_doubted or scan.metadata.has_item(PATTERN_GAIN)):
         set_signed_vectors(network, np.full(network.burgers.shape, np.nan))
-
-
-def _settle_flip(network: DislocationNetwork, scan: Signal2D) -> None:
-    """End the doubt about the flip, which the scan has been given since the lines were traced."""
-    doubts = doubts_of(network)
-    set_doubts(network, [doubt for doubt in doubts if doubt.code != DoubtCode.FLIP_UNKNOWN])
-    # The recorded rotation holds only for the recorded flip, so that the flip itself stays.
-    if network.metadata.get_item("Stereo.scan_flip") == scan.metadata.Stereo.scan_flip:
-        network.note(scan_flip_source=scan_state.flip_source(scan))
-
-
-def _leave_series(network: DislocationNetwork) -> None:
-    """Take the joint fit out of the record of lines that one scan has fitted since, and warn."""
-    record = network.provenance
-    record["Stereo"].pop("Series", None)
-    network.provenance = record
-    ended = DoubtCode.VECTOR_CONTRADICTED, DoubtCode.ONE_ZONE
-    set_doubts(network, [doubt for doubt in doubts_of(network) if doubt.code not in ended])
-    report_doubt(
-        "These lines of a series are now fitted to one scan alone. The result lacks the vectors "
-        "of the series, also those set by hand, and its tables. To fit all scans again, call "
-        "network.inspect(scans).refine().",
-        ImageQualityWarning,
-    )
-
-
-def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
-    """Return for each fit so far how many edits it came after, and what it explained."""
-    if last_fit is None:
-        return []
-    last = [last_fit.get("edits_before", 0), last_fit["explained"]]
-    return [*last_fit.get("earlier_fits", []), last]
 
 
 def orientation_in_scan(
