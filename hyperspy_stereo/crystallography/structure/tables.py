@@ -46,6 +46,7 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     is_foreign = fits_no_candidate(network)
     answers = list_answers(network)
     probabilities = line_probabilities(network, answers)
+    vector_labels = [] if frame is None else [frame.vector_label(uvw) for uvw in series.candidates]
     rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
@@ -65,9 +66,7 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
         row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
         is_sure = row["burgers"] and choice == Choice.FIT and not is_sign_open
         row["candidates"] = (
-            ""
-            if is_sure or frame is None
-            else candidate_labels([*map(frame.vector_label, series.candidates)], probability)
+            "" if is_sure or frame is None else candidate_labels(vector_labels, probability)
         )
         if is_foreign[number]:
             row["candidates"] = "none fits"

@@ -72,7 +72,8 @@ class Section:
             .repeat(cores.bins_per_plane, axis=1)
             for channels in (DEPTH_GRADIENT, SIGN_GRADIENT)
         )
-        top, bottom = along_path = cores.faces[:, y, x]
+        along_path = cores.faces[:, y, x]
+        top, bottom = along_path
         in_bins = (along_path - cores.first_depth) / cores.bin_depth
         is_inside = top != bottom  # `cores.inside` would compare the whole field for each path
         faces = np.where(is_inside, in_bins, [[-0.5], [n_bins - 0.5]])
