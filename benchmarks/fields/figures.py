@@ -34,7 +34,12 @@ from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.poses import positions_in_scans
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, fits_no_candidate, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    SHOWN,
+    fits_no_candidate,
+    undoubted_verdicts,
+)
 
 MAX_ANSWERS = 2  # for each defect
 WORDS = dict.fromkeys(SHOWN, "visible") | dict.fromkeys(EXTINCT, "invisible")
@@ -51,7 +56,7 @@ def list_lines(network: DislocationNetwork) -> list[dict]:
     """Return the lines as the scorer takes them."""
     panels = network.provenance["Stereo"]["sources"]
     paths = network.split_by_line(in_given_pixels(network, network.series.positions))
-    verdicts = line_verdicts(network)
+    verdicts = undoubted_verdicts(network)
     is_foreign = fits_no_candidate(network)
     return [
         {

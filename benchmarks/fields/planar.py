@@ -24,10 +24,11 @@ from benchmarks.fields.figures import in_given_pixels
 from benchmarks.fields.ground import Plan, field_paths, load_field
 from benchmarks.fields.scores import TruePoints
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
-from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign, name_classes
+from hyperspy_stereo.lines.series.answers import list_answers, name_classes
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.poses import measure_offsets, moved_points
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
-from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B, SHOWN, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B, SHOWN, undoubted_verdicts
 
 IMAGE_OF_REFLECTION = 0, 1, 2, 6
 MAX_DISTANCE_PX = 4.0  # between the image of a line and its core
@@ -55,7 +56,7 @@ def judge_answers(network: DislocationNetwork, truths: list[dict], chosen: tuple
     trees = [cKDTree(moved_points(np.array(each["a_to_pixels"]), true.points)) for each in placed]
     paths = network.split_by_line(in_given_pixels(network, series.positions))
     offsets = network.split_by_line(np.abs(measure_offsets(network)))
-    is_shown = np.isin(line_verdicts(network), SHOWN)
+    is_shown = np.isin(undoubted_verdicts(network), SHOWN)
     shows = np.abs(series.reflections @ series.candidates.T) > MIN_VISIBLE_G_DOT_B
     classes = name_classes(series.candidates, frame)
 

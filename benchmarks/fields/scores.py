@@ -28,15 +28,17 @@ from benchmarks.scans.series_scores import (
 )
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
-from hyperspy_stereo.lines.series.answers import find_contradictions, list_answers, match_up_to_sign
-from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.answers import list_answers
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import (
+    DOUBTED,
     EXTINCT,
     MIN_VISIBLE_G_DOT_B,
     SHOWN,
     Verdict,
     fits_no_candidate,
     line_verdicts,
+    undoubted_verdicts,
 )
 
 N_SHARING = 3  # images whose common volume counts
@@ -186,12 +188,12 @@ def compare_claims(network: DislocationNetwork, points: np.ndarray, truths: list
         claims[kind] = np.column_stack([stated[likeliest], is_right[likeliest]])
     has_vector = is_right.any(axis=1)
     g_dot_b = series.candidates[is_right[has_vector].argmax(axis=1)] @ series.reflections.T
-    verdicts = line_verdicts(network)[lines[has_vector]]
+    verdicts = undoubted_verdicts(network)[lines[has_vector]]
     is_given = np.isfinite(vectors_up_to_sign(network, starts)[:, 0])
     answers = list_answers(network)
     sets = [
         (
-            answers[line].probability,
+            answers[line].set_probability,
             match_up_to_sign(answers[line].vectors, series.candidates[true]).any(),
         )
         for line, true in zip(lines[has_vector], is_right[has_vector], strict=True)
@@ -199,7 +201,7 @@ def compare_claims(network: DislocationNetwork, points: np.ndarray, truths: list
     ]
     return claims | {
         "sets": np.reshape(sets, (-1, 2)),
-        "contradicted": find_contradictions(network).any(axis=1)[is_given],
+        "contradicted": np.isin(line_verdicts(network), DOUBTED).any(axis=1)[is_given],
         "verdicts": np.column_stack([verdicts.ravel(), abs(g_dot_b.ravel()) < MIN_VISIBLE_G_DOT_B]),
         "doubtful": np.isin(range(network.n_lines), list(find_doubtful_lines(network))),
         "foreign": fits_no_candidate(network),
@@ -224,7 +226,7 @@ def describe_claims(rows: list[dict]) -> str:
         f"judged: {is_judged[verdicts != Verdict.OUTSIDE].mean():.2f} of the entries in view",
         f"lines: doubtful {claims['doubtful'].mean():.2f}, "
         f"without a fitting candidate {claims['foreign'].mean():.3f}",
-        f"given vectors that contradict a verdict: {claims['contradicted'].mean():.2f}",
+        f"given vectors with a doubted verdict: {claims['contradicted'].mean():.2f}",
         "sets of undecided true lines: stated {:.2f}, right {:.2f}".format(*claims["sets"].mean(0)),
         f"one sigma of depth covers {np.nanmean([row['1sig'] for row in rows]):.2f}",
     ]

@@ -37,7 +37,8 @@ from hyperspy_stereo.crystallography.structure.nodes import Skeleton, find_skele
 from hyperspy_stereo.crystallography.structure.shapes import MIN_LISTED_PROBABILITY
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
-from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
+from hyperspy_stereo.lines.series.answers import list_answers
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 
 FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
 COUNTS = (

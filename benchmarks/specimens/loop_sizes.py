@@ -29,9 +29,8 @@ from hyperspy_stereo.engines.multiview.cameras import project
 from hyperspy_stereo.engines.multiview.specimen import rings
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines import loops
-from hyperspy_stereo.lines.series.answers import match_up_to_sign
 from hyperspy_stereo.lines.series.findings import LOOPS, Role, line_roles
-from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
+from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY, match_up_to_sign
 
 # Of the radius up to which a habit says nothing, of the further px from which it says most, and of
 # the largest trust:

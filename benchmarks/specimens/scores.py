@@ -17,9 +17,8 @@ from benchmarks.fields.scores import N_SHARING, depth_differences
 from benchmarks.scans.line_scores import DEPTH_TOLERANCE, MIN_COVERED, RADIUS_PX, WHOLE_TOLERANCE
 from benchmarks.scans.series_scores import in_true_indices, is_shared
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.lines.series.answers import match_up_to_sign
 from hyperspy_stereo.lines.series.findings import Kind, Role, line_roles, list_sheets
-from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign, vectors_up_to_sign
 
 LARGE_LOOP_NM = 25.0
 MAX_RADIUS_NM = 15.0

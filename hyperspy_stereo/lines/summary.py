@@ -37,7 +37,6 @@ from hyperspy_stereo.lines.series.findings import (
 )
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.next_reflection import advise_reflection
 from hyperspy_stereo.lines.series.nodes import (
     find_crossings,
     find_forks,
@@ -48,6 +47,7 @@ from hyperspy_stereo.lines.series.nodes import (
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.partials import find_confirmed_partials
 from hyperspy_stereo.lines.series.prediction import describe_prediction
+from hyperspy_stereo.lines.series.reasons import summarise_undecided
 from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_of
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
@@ -198,7 +198,6 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
         no_depths = "depths", "none, as the images have no tilts"
         return [no_depths, ("lines", f"{network.n_lines}"), ("length in the image", length)]
     n_vectors = np.unique(network.line_index[np.isfinite(vectors_up_to_sign(network)[:, 0])]).size
-    n_sets = sum(len(answer.vectors) > 0 for answer in list_answers(network)) - n_vectors
     figures = [
         _describe_images(network),
         _describe_reflections(network),
@@ -206,7 +205,8 @@ def _planar_figures(network: LineSet) -> list[tuple[str, str]]:
         ("lines", f"{network.n_lines}"),
         ("length in the image", format_length(network.total_length, network.units)),
         *_unplaced_figures(network),
-        ("lines with a Burgers vector", f"{n_vectors} as ±b, and {n_sets} with a set of vectors"),
+        ("lines with a Burgers vector", f"{n_vectors} as ±b"),
+        *summarise_undecided(network),
         *_class_figures(network),
         *_finding_figures(network),
         *describe_loops(network.small_loops()),
@@ -344,8 +344,7 @@ def _series_figures(network: LineSet) -> list[tuple[str, str]]:
     ]
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         figures.append(("lines that fit no candidate", f"{n_foreign}"))
-    if advice := advise_reflection(network):
-        figures.append(("next reflection", advice))
+    figures += summarise_undecided(network)
     if are_crossings or were_junctions_sought(network):
         figures.append(("junctions", f"{are_crossings.count(False)}"))
     else:

@@ -37,7 +37,8 @@ ENDS = [
     [(110, 62, -20), (100, 108, 20)],
     [(68, 105, -20), (72, 68, 0)],
 ]
-PROBABILITIES = [(0.9, 0.0), (0.45, 0.45), (0.1, 0.1)]  # of b and -b, for the lines in turn
+# Of b and -b, for the lines in turn. All images show all lines, which speaks against each b.
+PROBABILITIES = [(0.97, 0.0), (0.485, 0.485), (0.1, 0.1)]
 
 
 class Drawn(NamedTuple):

@@ -6,8 +6,11 @@ import pytest
 from hyperspy_stereo import ImageQualityWarning, reconstruct_series
 from hyperspy_stereo.engines.multiview.specimen.grains import CLEAR_MEAN_GRADIENT, find_step
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_confirmation
-from hyperspy_stereo.engines.multiview.visibility.twins import pool_twins
-from tests.series.drawn_figure import VECTORS, G, as_signals, draw_panels
+from tests.multiview.drawn_views import SIDE_PX
+from tests.series.drawn_figure import ARCS, CAMERAS, VECTORS, G, as_signals, draw_panel, draw_panels
+
+BOUNDARY_PX = int(0.6 * SIDE_PX)
+LEVELS = np.reshape([0.75, 1.25, 0.8, 1.2], (4, 1, 1))  # of the background beyond it
 
 
 @pytest.mark.parametrize("angle", [0.0, 0.7, 4.0])
@@ -29,21 +32,24 @@ def test_only_extinctions_that_fit_a_vector_confirm_the_reflections():
     assert fitting > 1 and unfit < -2 and single == unseen == 0
 
 
-def test_an_open_twin_pools_the_vectors_that_the_reflections_cannot_part():
-    reflections = np.array([(2, 0, 0), (1, 1, -1)])
-    uvw = np.array([(1, 0, 1), (1, -1, 0), (1, 1, 0)]) / 2
-    pooled = pool_twins(np.array([(0.9, 0, 0), (0, 0, 0.9)]), reflections, uvw)
-    assert pooled == pytest.approx(np.array([(0.45, 0.45, 0), (0, 0, 0.9)]))
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:Lines with b =", "ignore:The re(gistration|flections)")
+def test_a_step_alone_takes_no_vector_away():
+    panels = np.array(draw_panels())
+    panels[:, :, BOUNDARY_PX:] *= LEVELS
+    network = reconstruct_series(as_signals(panels), "Fe", g=G, mode="BF-TEM")
+    assert "boundaries" not in repr(network) and network.contrast_table().burgers.ne("").sum() >= 4
 
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Lines with b =", "ignore:The re(gistration|flections)")
-def test_lines_beyond_a_step_get_no_vector_and_there_is_no_density():
-    panels = np.array(draw_panels())[[0, 2]]
-    boundary = int(0.65 * panels.shape[2])
-    panels[:, :, boundary:] *= np.reshape([0.75, 1.25], (2, 1, 1))
+def test_lines_that_vanish_otherwise_beyond_a_step_get_no_vector_and_there_is_no_density():
+    panels = np.array(draw_panels())
+    boundary = BOUNDARY_PX
+    always_visible = np.array([draw_panel(list(ARCS), camera) for camera in CAMERAS])
+    panels[:, :, boundary:] = LEVELS * always_visible[:, :, boundary:]
     with pytest.warns(ImageQualityWarning, match="A boundary crosses"):
-        network = reconstruct_series(as_signals(panels), "Fe", g=G[::2], mode="BF-TEM")
+        network = reconstruct_series(as_signals(panels), "Fe", g=G, mode="BF-TEM")
     has_answer = network.series.probability.any(axis=1)
     x = network.points_in_scan[:, 0]
     middles = np.array([part.mean() for part in network.split_by_line(x)])[network.line_index]

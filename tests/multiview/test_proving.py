@@ -10,7 +10,6 @@ from hyperspy_stereo.engines.multiview.polylines import Polylines
 from hyperspy_stereo.engines.multiview.posing.placing import place_views
 from hyperspy_stereo.engines.multiview.posing.proving import fits_marks
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.engines.multiview.visibility.extinctions import pool_inseparable
 from hyperspy_stereo.engines.multiview.visibility.faint_areas import (
     find_drowning_areas,
     find_faint_areas,
@@ -50,15 +49,6 @@ def test_a_dark_background_hides_a_line_unless_a_neighbour_shows_on_it():
     is_clear = np.array([[False, True, True]] * 2)
     is_drowning = find_drowning_areas(list_neighbours(lines), backgrounds, is_clear)
     assert is_drowning[:, 0].tolist() == [False, True]
-
-
-def test_only_a_verdict_parts_the_vectors_of_a_class():
-    uvw = np.array([(1, 0, 0), (1, 1, 0), (0, 1, 0)])
-    probability = np.tile([0.8, 0.0, 0.1, 0, 0, 0], (2, 1))
-    margins = np.array([[4, 4], [4, 0]])
-    g = np.array([(1, 1, 0), (1, 0, 0)])
-    pooled = pool_inseparable(probability, margins, g, np.vstack([uvw, -uvw]), np.zeros(6))
-    assert pooled == pytest.approx(np.array([[0.2, 0.2, 0.1, 0.2, 0.2, 0], [0.15] * 6]))
 
 
 @pytest.mark.slow

@@ -76,7 +76,7 @@ def test_vectors_are_signed_open_or_absent(drawn):
 def test_a_line_that_shows_in_spite_of_its_vector_is_visible_and_doubted(drawn):
     row = drawn.network.contrast_table().iloc[0]
     hiding = [g for g in ("(200)", "(11-1)", "(1-11)") if row[f"g·b {g}"] == 0]
-    assert hiding and row[hiding].isin(["strong", "visible"]).all() and "visibility" in row.doubt
+    assert hiding and (row[hiding] == "visible?").all() and "visibility" in row.doubt
 
 
 def test_only_the_end_within_the_inclined_foil_is_free(drawn):

@@ -22,8 +22,8 @@ from hyperspy_stereo.engines.multiview.specimen.sheets import find_sheets
 from hyperspy_stereo.engines.multiview.specimen.sorting import Suspicion, sort_lines
 from hyperspy_stereo.engines.multiview.specimen.survey import list_fault_normals
 from hyperspy_stereo.lines.detection.features import Ellipses, decode_shapes, encode_shapes
-from hyperspy_stereo.lines.series.answers import match_up_to_sign
 from hyperspy_stereo.lines.series.findings import Finding, Kind, Role
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.partials import assign_roles
 from tests.multiview.drawn_views import (
     GROUPS,

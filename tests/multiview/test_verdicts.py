@@ -14,10 +14,9 @@ from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, 
 from hyperspy_stereo.engines.multiview.visibility.judging import judge_lines
 from hyperspy_stereo.lines.series import verdicts
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.next_reflection import advise_reflection, count_decided
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import NO_VERDICT
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.by_hand.overruling import overrule
 from tests.multiview.drawn_result import drawn_result
@@ -65,15 +64,10 @@ def test_a_line_under_lettering_is_not_called_invisible():
 
 def test_one_foreign_line_spares_the_others_but_many_do_not():
     lone = foreign.find_foreign_lines(np.array([5, 2, 0, 0, 0, np.nan]), np.ones(6))
-    assert lone.fraction == 0 and np.flatnonzero(lone.credit < 1).tolist() == [0]
+    assert lone.fraction == 0 and np.flatnonzero(lone.is_foreign).tolist() == [0]
+    assert foreign.measure_credit(lone.fraction) == 1
     many = foreign.find_foreign_lines(np.array([5, 2, 2, 0, 0, np.nan]), np.ones(6))
-    assert many.fraction == pytest.approx(0.6) and many.credit.max() < 0.5
-
-
-def test_a_reflection_decides_only_true_lines_whose_vectors_it_separates():
-    probability = np.array([(0.5, 0.5, 0), (0.2, 0.2, 0)])
-    shows = np.array([(True, False, True), (True, True, False)])
-    assert count_decided(probability, shows, 0.6).tolist() == [1, 0]
+    assert many.fraction == pytest.approx(0.6) and foreign.measure_credit(many.fraction) < 0.5
 
 
 @pytest.mark.slow
@@ -89,7 +83,6 @@ def test_lines_that_never_vanish_get_no_vectors_and_blame_the_crystal():
 def test_a_vector_follows_a_verdict_by_hand_which_is_saved_and_can_be_withdrawn(tmp_path):
     network = drawn_network()
     changed = overrule(network, UNDECIDED, 0, Verdict.INVISIBLE)
-    assert verdicts.remaining_vectors(changed, UNDECIDED)[0].tolist() == [0, 0.5, -0.5]
     changed.save(tmp_path / "lines.vtp")
     loaded = DislocationNetwork.load(tmp_path / "lines.vtp")
     row = loaded.contrast_table().iloc[UNDECIDED]
@@ -107,17 +100,6 @@ def test_verdicts_by_hand_can_refute_every_candidate():
 
 
 @pytest.mark.slow
-def test_the_advised_reflection_separates_two_vectors_that_one_zone_confuses():
-    network = drawn_network().replaced()
-    rivals = np.array([(0.5, 0.5, 0), (0.5, 0, -0.5)])
-    is_rival = (network.series.candidates[:, None] == rivals).all(axis=2).any(axis=1)
-    probability = np.tile(0.48 * is_rival, (len(network.points), 1))
-    network.series = replace(network.series, probability=probability)
-    network.burgers = np.full_like(network.burgers, np.nan)
-    assert advise_reflection(network).endswith("about 4 of the lines without a vector")
-
-
-@pytest.mark.slow
 def test_a_new_line_is_judged_and_an_open_mirror_image_withholds_signs():
     network = drawn_network().replaced()
     is_new = network.line_index[:, None] == 1
@@ -127,7 +109,7 @@ def test_a_new_line_is_judged_and_an_open_mirror_image_withholds_signs():
         _verdicts=np.where(is_new, NO_VERDICT, network.series._verdicts),
     )
     judge_new_lines(network)
-    assert np.isin(line_verdicts(network), SHOWN).all()
+    assert np.isin(verdicts.measured_verdicts(network), SHOWN).all()
 
     SeriesMetadata(network).note(open=["The mirror image is open."])
     labels = network.with_min_probability(0.5).contrast_table().burgers

@@ -89,7 +89,7 @@ def test_a_vector_states_its_basis_and_a_contradiction_is_marked(network):
 
     wrong = network.replaced()
     wrong.burgers = np.where(network.line_index[:, None] == 0, (0.5, 0, 0.5), network.burgers)
-    assert wrong.evidence_table()["(200)"][0] == "invisible! (+1)"
+    assert wrong.evidence_table()["(200)"][0] == "invisible? (+1)"
     assert choose_examples(wrong, 1) == [1]
 
 

@@ -10,7 +10,6 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import reconstruct_series
 from hyperspy_stereo.engines.multiview.overlay.marks import map_positions
 from hyperspy_stereo.lines.series.answers import list_answers
-from hyperspy_stereo.lines.series.verdicts import remaining_vectors
 from tests.series.drawn_figure import G, as_signals, draw_panels
 
 pytestmark = [
@@ -53,10 +52,7 @@ def reconstruct(presentation):
     first = order.index(0)
     binning = record.binning[first]
     pixels = binning * network.series.positions[:, first] + (binning - 1) / 2
-    vectors = [
-        str(sorted(remaining_vectors(network, line).tolist()) if answer.basis else [])
-        for line, answer in enumerate(list_answers(network))
-    ]
+    vectors = [str(sorted(answer.vectors.tolist())) for answer in list_answers(network)]
     return map_positions(np.array(back), pixels), np.array(vectors)[network.line_index]
 
 

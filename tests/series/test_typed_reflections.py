@@ -88,7 +88,8 @@ def test_extinctions_refute_families_and_not_the_true_indices():
 
 def test_families_are_doubted_only_where_their_members_matter():
     assert object_to([(2, 0, 0), (1, 1, 1)]) is None
-    assert not object_to([(2, 0, 0), (2, 2, 0)]).is_refuted
+    unproven = object_to([(2, 0, 0), (2, 2, 0)])
+    assert not unproven.is_refuted and len(unproven.rivals) == 0
     assert "zone axis" in object_to([(2, 0, 0), (2, -2, 0)], zone_axis=(0, 1, 1)).cause
     gan = crystal("GaN")
     notes = notes_of([(0, 0, 0, 2), (1, 1, -2, 0)], material=gan)

@@ -7,8 +7,8 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import CalibrationWarning, ImageQualityWarning, load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.engines.multiview.cameras import project
-from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_extinctions
-from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
+from hyperspy_stereo.lines.series.answers import list_answers
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.record import measured_image
 from hyperspy_stereo.series.reading.points import check_marks
 from tests.multiview.drawn_views import draw_arcs
@@ -30,14 +30,6 @@ pytestmark = pytest.mark.filterwarnings(
     "ignore:The Burgers vectors are wrong if",
 )
 TRIANGLE = [(10, 10), (90, 20), (50, 80)]
-
-
-def test_vectors_that_vanish_alike_are_equally_probable_and_a_misfit_gets_none():
-    uvw = np.vstack([VECTORS, (0.5, 0.5, -0.5)])
-    margins = np.array([[4, -4, 4, 4], [4, -4, -4, -4], [4, 0, 0, 0]])
-    fitting, misfit, untested = weigh_extinctions(margins, np.array(G), uvw)
-    assert fitting[0] == fitting[4] > 0.45
-    assert not misfit.any() and not untested.any()
 
 
 @pytest.mark.parametrize(

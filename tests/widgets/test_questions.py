@@ -7,8 +7,9 @@ import pytest
 
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.engines.multiview.cameras import project
-from hyperspy_stereo.lines.series.answers import list_answers, match_up_to_sign
+from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.findings import Finding, Kind, list_set_aside
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.series.micrographs import surveying
 from tests.multiview.drawn_result import drawn_result

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.lines.series.answers import find_contradictions, list_answers
+from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Series, choose_recordings, is_in_fields
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import DOUBTED, EXTINCT, SHOWN, Verdict, line_verdicts
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -62,7 +62,9 @@ def choose_typical(column: Sequence[int], verdicts: np.ndarray, by_hand: np.ndar
     Verdicts that were given `by_hand` (S,) take precedence. Of two, the stronger contrast is taken,
     so that the choice never favours an extinction.
     """
-    judged = [index for index in column if Verdict(verdicts[index]).is_judged] or column
+    in_view = [index for index in column if verdicts[index] != Verdict.OUTSIDE] or column
+    doubted = [index for index in column if verdicts[index] in DOUBTED] or in_view
+    judged = [index for index in column if Verdict(verdicts[index]).is_judged] or doubted
     eligible = [index for index in judged if by_hand[index]] or judged
     ranked = sorted(eligible, key=lambda index: verdicts[index])
     return ranked[(len(ranked) - 1) // 2]
@@ -72,7 +74,7 @@ def choose_examples(network: LineSet, max_count: int) -> list[int]:
     """Return long, free lines that most recordings can judge, with different vectors if possible.
 
     Lines without a vector come last, and need an extinction unless there are no other lines.
-    Whether the verdicts agree with a vector plays no part.
+    Lines with a doubted verdict come after those.
     """
     verdicts = line_verdicts(network)
     is_judged = np.isin(verdicts, SHOWN + EXTINCT)
@@ -81,7 +83,7 @@ def choose_examples(network: LineSet, max_count: int) -> list[int]:
     lengths = network.line_lengths
     long_enough = np.quantile(lengths, 0.75)
     merits = clarity**2 * _measure_free_fraction(network) * np.minimum(lengths, long_enough)
-    is_contradicted = np.count_nonzero(find_contradictions(network), axis=1) > 0
+    is_contradicted = np.isin(verdicts, DOUBTED).any(axis=1)
     first_points = np.searchsorted(network.line_index, range(network.n_lines))
     vectors = np.nan_to_num(vectors_up_to_sign(network, first_points))
     ranked = np.argsort(-merits, kind="stable")

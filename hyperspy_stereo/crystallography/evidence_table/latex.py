@@ -6,8 +6,14 @@ from collections.abc import Sequence
 from math import isnan
 
 from hyperspy_stereo.crystal.indices import plane_text, vector_text
-from hyperspy_stereo.crystallography.evidence_table.rows import DISPUTED, Entry, Row, list_footnotes
-from hyperspy_stereo.lines.series.verdicts import Verdict
+from hyperspy_stereo.crystallography.evidence_table.rows import (
+    DISPUTED,
+    DOUBT,
+    Entry,
+    Row,
+    list_footnotes,
+)
+from hyperspy_stereo.lines.series.verdicts import DOUBTED, Verdict
 
 MAX_ROWS = 36  # of one block
 MAX_COLUMNS = 6  # reflections in one block
@@ -29,6 +35,8 @@ def format_latex(rows: Sequence[Row], heads: Sequence[str]) -> str:
     ]
     verdicts = sorted({entry.verdict for row in rows for entry in row.entries})
     key = [f"{_abbreviate(verdict)}:~{verdict.label}" for verdict in verdicts]
+    if any(row.favourite for row in rows):
+        key.append(r"$\mathbf{b}$ in brackets:~the favourite of an undecided line")
     has_products = any(entry.g_dot_b for row in rows for entry in row.entries)
     legend = [
         r"\noindent Contrast under each $\mathbf{g}$" + (IN_BRACKETS if has_products else "."),
@@ -43,7 +51,9 @@ def _format_block(rows: Sequence[Row], heads: Sequence[str], columns: slice) -> 
     alignment = "rrc" + "l" * len(heads[columns])
     text = [rf"\noindent\begin{{tabular}}{{{alignment}}}", RULE, _join(titles), RULE]
     for row in rows:
-        vector = ", ".join(map(vector_text, row.conclusion)) or row.burgers
+        vector = vector_text(row.burgers) if row.has_vector else row.burgers
+        if row.favourite:
+            vector = f"({vector_text(row.favourite)})"
         probability = "" if isnan(row.probability) else f"{row.probability:.2f}"
         entries = map(_format_entry, row.entries[columns])
         text.append(_join([row.title, vector + row.marks, probability, *entries]))
@@ -64,7 +74,7 @@ def _format_entry(entry: Entry) -> str:
 
 def _abbreviate(verdict: Verdict) -> str:
     """Return the initial of a verdict, which is a capital if the verdict tells of g·b."""
-    initial = verdict.label[0]
+    initial = verdict.label[0] + DOUBT * (verdict in DOUBTED)
     return initial.upper() if verdict.is_judged else initial
 
 

@@ -16,13 +16,12 @@ from hyperspy_stereo.lines.record.labels import labels_of, names_of
 from hyperspy_stereo.lines.series.answers import (
     UNDECIDED,
     Answer,
-    find_contradictions,
     label_vectors,
-    line_probabilities,
     list_answers,
 )
 from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Role, line_roles
 from hyperspy_stereo.lines.series.partials import find_confirmed_partials
+from hyperspy_stereo.lines.series.reasons import Reason, list_reasons
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     EXTINCT,
@@ -38,13 +37,12 @@ if TYPE_CHECKING:
 
 BY_HAND = "*"
 DISPUTED = "†"
-CONTRADICTED = "!"
+DOUBT = "?"  # ends the label of a doubted verdict
 FOOTNOTES = {
     BY_HAND: "judged by eye",
     DISPUTED: "another image under this g disagrees",
-    CONTRADICTED: "contradicts the vector",
+    DOUBT: "doubted, as the other evidence favours a vector that contradicts it",
 }
-MAX_LISTED_VECTORS = 3
 NONE_FITS = "none fits"
 
 
@@ -84,12 +82,12 @@ class Row:
         Label of the vector, `UNDECIDED`, `NONE_FITS`, or why the line can have none.
     marks : str
         `BY_HAND` if the vector was set by hand or follows from such a vector; else "".
-    probability : float
-        Probability of the vector as it is labelled, or else of the set of vectors.
     entries : list of Entry
         One entry for each column.
     answer, remaining : Answer and list of str
         What is decided, and the labels of its vectors.
+    reason : Reason
+        Why the line has no vector, and what would decide it.
     """
 
     line: int
@@ -97,10 +95,10 @@ class Row:
     name: str
     burgers: str
     marks: str
-    probability: float
     entries: list[Entry]
     answer: Answer
     remaining: list[str]
+    reason: Reason
 
     @property
     def has_vector(self) -> bool:
@@ -113,13 +111,14 @@ class Row:
         return self.name or str(self.number)
 
     @property
-    def conclusion(self) -> list[str]:
-        """The labels of the vector or of a few vectors; or the class or the number of many."""
-        if self.has_vector:
-            return [self.burgers]
-        if len(self.remaining) <= MAX_LISTED_VECTORS:
-            return self.remaining
-        return [self.answer.vector_class or f"{len(self.remaining)} vectors"]
+    def favourite(self) -> str:
+        """The label of the likeliest vector of an undecided line, or ""."""
+        return "" if self.has_vector or not self.remaining else self.remaining[0]
+
+    @property
+    def probability(self) -> float:
+        """The probability of the vector as it is labelled, or else of the favourite."""
+        return self.answer.probability
 
 
 def collect_rows(
@@ -131,17 +130,15 @@ def collect_rows(
     is_overruled = overruled(network)
     is_foreign = fits_no_candidate(network)
     is_chosen = choices_of(series) != Choice.FIT
-    is_contradicted = find_contradictions(network)
     answers = list_answers(network)
     numbers = labels_of(network)
     names = names_of(network)
-    probabilities = line_probabilities(network, answers)
     roles = line_roles(network)
     roles[(roles == Role.PARTIAL) & ~find_confirmed_partials(network)] = Role.LINE
     paths = network.split_by_line(np.arange(len(network.points)))
 
     rows = []
-    for line in lines:
+    for line, reason in zip(lines, list_reasons(network, answers, lines), strict=True):
         path = paths[line]
         uvw = path_vector_up_to_sign(network, path)
         label = path_label(network, path, network.crystal_frame)
@@ -150,7 +147,6 @@ def collect_rows(
         for column in columns:
             image = choose_typical(column, verdicts[line], is_overruled[line])
             marks = _mark_entry(verdicts[line, column], is_overruled[line, column])
-            marks += CONTRADICTED if is_contradicted[line, image] else ""
             g_dot_b = format_g_dot_b(series.reflections[image], uvw, is_sign_open)
             entries.append(Entry(image, Verdict(verdicts[line, image]), marks, g_dot_b))
 
@@ -166,10 +162,10 @@ def collect_rows(
             name=names[line],
             burgers=burgers,
             marks=marks,
-            probability=float(probabilities[line]),
             entries=entries,
             answer=answer,
             remaining=remaining,
+            reason=reason,
         )
         rows.append(row)
     return rows
@@ -188,7 +184,7 @@ def format_g_dot_b(hkl: np.ndarray, uvw: np.ndarray, is_sign_open: bool) -> str:
 
 def list_footnotes(rows: Sequence[Row]) -> list[str]:
     """Return each mark that occurs in some rows, followed by its meaning."""
-    used = "".join(entry.marks for row in rows for entry in row.entries)
+    used = "".join(entry.verdict.label + entry.marks for row in rows for entry in row.entries)
     meanings = {mark: meaning for mark, meaning in FOOTNOTES.items() if mark in used}
     if any(row.marks for row in rows):
         meanings[BY_HAND] = " or ".join(filter(None, [meanings.get(BY_HAND), "set by hand"]))
@@ -197,8 +193,9 @@ def list_footnotes(rows: Sequence[Row]) -> list[str]:
 
 def _mark_entry(verdicts: np.ndarray, is_overruled: np.ndarray) -> str:
     """Return the marks for the verdicts on one line in the recordings of one column."""
-    distinct = set(verdicts.tolist())
+    is_shown = np.isin(verdicts, [*SHOWN, Verdict.DOUBTED_VISIBLE])
+    is_extinct = np.isin(verdicts, [*EXTINCT, Verdict.DOUBTED_INVISIBLE])
     marks = BY_HAND if is_overruled.any() else ""
-    if distinct.intersection(SHOWN) and distinct.intersection(EXTINCT):
+    if is_shown.any() and is_extinct.any():
         marks += DISPUTED
     return marks

@@ -42,11 +42,15 @@ def tabulate_evidence(
         for row in rows
     ]
     table = pd.DataFrame(cells, columns=["line", "burgers", "probability", *heads]).round(2)
+    if not all(row.has_vector for row in rows):
+        table.insert(2, "favourite", [row.favourite for row in rows])
+        table["reason"] = [row.reason.why for row in rows]
+        table["remedy"] = [row.reason.remedy for row in rows]
     if any(row.name for row in rows):
         table.insert(1, "name", [row.name for row in rows])
 
     has_answers = answers or lacks_depth(network).any()
-    if has_answers or any(row.remaining and not row.has_vector for row in rows):
+    if has_answers or any(row.favourite for row in rows):
         table["vectors"] = [", ".join(row.remaining) for row in rows]
     if has_answers:
         table["class"] = [row.answer.vector_class for row in rows]

@@ -28,8 +28,8 @@ from hyperspy_stereo.lines.series.verdicts import (
     SHOWN,
     count_contradictions,
     fits_no_candidate,
-    line_verdicts,
     overruled,
+    undoubted_verdicts,
 )
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ def _measure_shared_fractions(network: LineSet) -> np.ndarray:
 def _doubt_lines(network: LineSet) -> Iterator[tuple[int, str]]:
     """Yield each line that may be false or at a wrong depth, with a reason."""
     kind = kind_of(network)
-    verdicts = line_verdicts(network)
+    verdicts = undoubted_verdicts(network)
     is_depthless = find_depthless_lines(network)
     n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
     n_extinct = np.isin(verdicts, EXTINCT).sum(axis=1)
@@ -98,7 +98,7 @@ def _doubt_vectors(network: LineSet) -> Iterator[tuple[int, str]]:
     vectors = vectors_up_to_sign(network, firsts)[:, None]
     is_given = np.isclose(vectors, series.candidates).all(axis=2)
     is_given |= np.isclose(vectors, -series.candidates).all(axis=2)
-    n_against = count_contradictions(series, line_verdicts(network), overruled(network))
+    n_against = count_contradictions(series, undoubted_verdicts(network), overruled(network))
     for line in np.flatnonzero(is_given.any(axis=1)).tolist():
         certainty = probability[line] @ is_given[line]
         if is_fitted[line] and certainty < MIN_VECTOR_PROBABILITY:

@@ -17,15 +17,17 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 )
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import labels_of, number_rows
-from hyperspy_stereo.lines.series.answers import label_vectors, line_probabilities, list_answers
+from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors, unsigned_label
+from hyperspy_stereo.lines.series.reasons import list_reasons
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,
+    find_allowed_vectors,
     fits_no_candidate,
     line_verdicts,
     overruled,
@@ -45,11 +47,12 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     by_hand = overruled(network)
     is_foreign = fits_no_candidate(network)
     answers = list_answers(network)
-    probabilities = line_probabilities(network, answers)
+    is_allowed = find_allowed_vectors(network)
     vector_labels = [] if frame is None else [frame.vector_label(uvw) for uvw in series.candidates]
     rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
+        probability = probability * is_allowed[number]
         up_to_sign = path_vector_up_to_sign(network, path)
         is_sign_open = np.isnan(uvw[0]) and np.isfinite(up_to_sign[0])
         choice = Choice(choices[path[0]])
@@ -62,7 +65,9 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
             row[f"measured {label}"] = np.nan if verdict == Verdict.OUTSIDE else measured
             row[f"g·b {label}"] = np.nan if is_sign_open and g_dot_b != 0 else g_dot_b
         row["burgers"] = path_label(network, path, frame)
-        row["probability"] = probabilities[number]
+        remaining = label_vectors(answers[number], frame)
+        row["favourite"] = remaining[0] if remaining and not row["burgers"] else ""
+        row["probability"] = answers[number].probability
         row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
         is_sure = row["burgers"] and choice == Choice.FIT and not is_sign_open
         row["candidates"] = (
@@ -73,9 +78,9 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
         row["overruled"] = ", ".join(compress(labels, by_hand[number]))
         rows.append(row)
     by_scan = [*labels, *(f"{kind} {label}" for label in labels for kind in ("measured", "g·b"))]
-    columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
+    columns = ["line", "length", *by_scan, "burgers", "favourite", "probability", "candidates"]
     if choices.any():
-        columns.insert(-2, "chosen_by")
+        columns.insert(-3, "chosen_by")
     if by_hand.any():
         columns.append("overruled")
     table = pd.DataFrame(rows, columns=columns)
@@ -83,10 +88,13 @@ def contrast_table(network: LineSet) -> pd.DataFrame:
     doubts = find_doubtful_lines(network)
     table["doubt"] = [doubts.get(line, "") for line in table.index]
     table["vectors"] = [", ".join(label_vectors(answer, frame)) for answer in answers]
-    table["vectors_probability"] = [answer.probability for answer in answers]
+    table["vectors_probability"] = [answer.set_probability for answer in answers]
     table["class"] = [answer.vector_class for answer in answers]
     table["class_probability"] = [answer.class_probability for answer in answers]
     table["basis"] = [answer.basis for answer in answers]
+    reasons = list_reasons(network, answers)
+    table["reason"] = [reason.why for reason in reasons]
+    table["remedy"] = [reason.remedy for reason in reasons]
     if (is_depthless := find_depthless_lines(network)).any():
         table["has_depth"] = ~is_depthless
     if (is_unplaced := find_unplaced_lines(network)).any():

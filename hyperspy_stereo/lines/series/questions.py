@@ -86,6 +86,13 @@ def find_clearest_images(network: LineSet) -> np.ndarray:
     return np.array([along_line.sum(axis=0).argmax() for along_line in detected], int)
 
 
+def find_clearest_image(network: LineSet, line: int, besides: int) -> int:
+    """Return the index of the image, besides a given one, in which most of a line is detected."""
+    detected = np.nansum(series_of(network, "inspect").visibility[network.line_index == line], 0)
+    detected[besides] = -1
+    return int(detected.argmax())
+
+
 def _find_settled_lines(network: LineSet) -> np.ndarray:
     """Return which lines (n_lines,) have their vector, or can have no perfect one."""
     firsts = np.searchsorted(network.line_index, range(network.n_lines))

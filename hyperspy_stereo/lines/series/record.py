@@ -131,7 +131,7 @@ class Series:
     _posed_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `PosedImages`
     _verdicts: np.ndarray | None = None  # (N, S), each a measured `Verdict` or `NO_VERDICT`
     _verdicts_by_hand: np.ndarray | None = None  # likewise
-    _original_probability: np.ndarray | None = None  # (N, K), before any verdict by hand
+    _original_probability: np.ndarray | None = None  # (N, K), before any verdict was heeded
     _is_foreign: np.ndarray | None = None  # (N,), 1 where the contrast contradicts all candidates
     _lacks_depth: np.ndarray | None = None  # (N,), 1 where z is only that of the middle plane
     _roles: np.ndarray | None = None  # (N,), the `Role` of each line

@@ -9,18 +9,29 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_each_field, series_of
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.partials import measure_working_pixel
+from hyperspy_stereo.lines.series.record import (
+    NO_VERDICT,
+    Series,
+    fitted_pixel_size,
+    is_in_each_field,
+    series_of,
+)
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 MIN_VISIBLE_G_DOT_B = 0.4
+MIN_LONG_PX = 40.0  # working pixels, in which a line is about five wide
 # Mean probabilities of a line, by which scans and the results of version 0.6 are judged.
 MIN_DETECTED_VISIBLE = 0.5
 MIN_DETECTED_RESIDUAL = 0.2
 MIN_JUDGED_FRACTION = 0.25  # of such a line that a recording contains, clear of other lines
 MIN_INSIDE_FRACTION = 0.5  # of such a line that is overlapped, and not out of view
+MIN_DOUBTING_FRACTION = 0.08  # of an undecided line's probability, that contradicts a verdict
 
 
 class Verdict(IntEnum):
@@ -35,11 +46,13 @@ class Verdict(IntEnum):
     BEND_CONTOUR = 6
     FAINT_AREA = 7
     UNCLEAR = 8
+    DOUBTED_VISIBLE = 9
+    DOUBTED_INVISIBLE = 10
 
     @property
     def label(self) -> str:
         """The words for it in tables and figures."""
-        return "not in view" if self is Verdict.OUTSIDE else self.name.lower().replace("_", " ")
+        return LABELS.get(self, self.name.lower().replace("_", " "))
 
     @property
     def is_judged(self) -> bool:
@@ -49,28 +62,90 @@ class Verdict(IntEnum):
 
 SHOWN = Verdict.STRONG, Verdict.VISIBLE
 EXTINCT = Verdict.RESIDUAL, Verdict.INVISIBLE
+DOUBTED = Verdict.DOUBTED_VISIBLE, Verdict.DOUBTED_INVISIBLE
+LABELS = {
+    Verdict.OUTSIDE: "not in view",
+    Verdict.DOUBTED_VISIBLE: "visible?",
+    Verdict.DOUBTED_INVISIBLE: "invisible?",
+}
 
 
 def line_verdicts(network: LineSet) -> np.ndarray:
-    """Return the `Verdict` (n_lines, S) of each line in each recording, with those by hand."""
+    """Return the `Verdict` (n_lines, S) of each line in each recording, as all tables show it.
+
+    A verdict is doubted if it contradicts the line's vector. For an undecided line, it is doubted
+    if it contradicts the favourite, or other vectors that are probable together.
+    """
+    series = series_of(network, "contrast_table")
+    verdicts = undoubted_verdicts(network)
+    if len(series.candidates) == 0:
+        return verdicts
+    firsts = np.searchsorted(network.line_index, range(network.n_lines))
+    probability = series.probability[firsts]
+    shows = tabulate_visibility(series.candidates, series.reflections)
+    if_shown = probability @ (shows > 0)
+    if_hidden = probability @ (shows < 0)
+    visibility = as_visibility(verdicts)
+    against = np.where(visibility > 0, if_hidden, if_shown)
+    is_outweighed = against > MIN_DOUBTING_FRACTION * (if_shown + if_hidden)
+
+    vectors = vectors_up_to_sign(network, firsts)
+    is_undecided = np.isnan(vectors[:, :1]) & probability.any(axis=1, keepdims=True)
+    favourites = series.candidates[sum_signs(probability, series.candidates).argmax(axis=1)]
+    expected = tabulate_visibility(np.where(is_undecided, favourites, vectors), series.reflections)
+    is_doubted = (visibility * expected < 0) | (is_undecided & is_outweighed)
+    return np.select(
+        [is_doubted & (visibility > 0), is_doubted & (visibility < 0)], DOUBTED, verdicts
+    )
+
+
+def undoubted_verdicts(network: LineSet) -> np.ndarray:
+    """Return the verdicts (n_lines, S) with those by hand, before any vector has doubted them."""
     by_hand = verdicts_by_hand(network)
     return np.where(by_hand == NO_VERDICT, measured_verdicts(network), by_hand)
 
 
-def read_visibility(network: LineSet) -> np.ndarray:
-    """Return 1 (n_lines, S) where an image shows a line, -1 where it does not, and else 0.
+def as_visibility(verdicts: np.ndarray) -> np.ndarray:
+    """Return 1 for the verdicts that show a line, -1 for extinctions, and 0 for all others."""
+    return np.isin(verdicts, SHOWN).astype(int) - np.isin(verdicts, EXTINCT)
+
+
+def tabulate_visibility(uvw: np.ndarray, reflections: np.ndarray) -> np.ndarray:
+    """Return 1 (K, S) where a g shows a vector, -1 where g·b is 0, and 0 if either is unknown."""
+    g_dot_b = np.abs(uvw @ reflections.T)
+    is_hidden = (g_dot_b < MIN_VISIBLE_G_DOT_B) & reflections.any(axis=1)
+    return (g_dot_b > MIN_VISIBLE_G_DOT_B).astype(int) - is_hidden
+
+
+def sum_signs(probability: np.ndarray, uvw: np.ndarray) -> np.ndarray:
+    """Return for each of the vectors (K, 3) the probability (L, K) of b and -b together."""
+    return probability @ match_up_to_sign(uvw, uvw)
+
+
+def measure_lengths_px(network: LineSet) -> np.ndarray:
+    """Return the length (n_lines,) of each line in the pixels in which it was detected."""
+    if SeriesMetadata(network).working_pixel_nm is None:
+        return network.line_lengths / fitted_pixel_size(network)
+    return network.line_lengths / network.pixel_size / measure_working_pixel(network)
+
+
+def read_clear_visibility(network: LineSet) -> np.ndarray:
+    """Return `as_visibility` (n_lines, S) of the long lines; short ones err too often.
 
     Verdicts are unclear where images of one g disagree, so the detector decides there.
     """
-    verdicts = line_verdicts(network)
-    detected = series_of(network).visibility
+    verdicts = undoubted_verdicts(network)
+    series = series_of(network)
+    detected = series.visibility
     starts = np.searchsorted(network.line_index, range(network.n_lines))
     n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
     means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
-    is_unclear = verdicts == Verdict.UNCLEAR
-    is_shown = np.isin(verdicts, SHOWN) | (is_unclear & (means >= MIN_DETECTED_VISIBLE))
-    is_hidden = np.isin(verdicts, EXTINCT) | (is_unclear & (means < MIN_DETECTED_RESIDUAL))
-    return is_shown.astype(int) - is_hidden
+    by_detector = (means >= MIN_DETECTED_VISIBLE).astype(int) - (means < MIN_DETECTED_RESIDUAL)
+    _, members = group_reflections(series.reflections, series.candidates)
+    is_repeated = members[members.sum(axis=1) > 1].any(axis=0)
+    is_disputed = is_repeated & (verdicts == Verdict.UNCLEAR)
+    visibility = np.where(is_disputed, by_detector, as_visibility(verdicts))
+    return visibility * (measure_lengths_px(network) >= MIN_LONG_PX)[:, None]
 
 
 def overruled(network: LineSet) -> np.ndarray:
@@ -93,44 +168,34 @@ def measured_verdicts(network: LineSet) -> np.ndarray:
     return verdicts
 
 
-def remaining_vectors(network: LineSet, line: int) -> np.ndarray:
-    """Return one sign (n, 3) of the vectors that a line's verdicts allow, the likeliest first."""
-    series = series_of(network, "contrast_table")
-    is_allowed = find_allowed_vectors(network)[line]
-    probability = series.probability[np.searchsorted(network.line_index, line)]
-    order = np.argsort(-probability, kind="stable")
-    ranked = series.candidates[order[is_allowed[order]]]
-    unsigned = dict.fromkeys(tuple(uvw if is_positive(uvw) else 0.0 - uvw) for uvw in ranked)
-    return np.reshape(list(unsigned), (-1, 3))
-
-
 def fits_no_candidate(network: LineSet) -> np.ndarray:
     """Return which lines (n_lines,) have no vector because their contrast contradicts them all."""
     series = series_of(network, "contrast_table")
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
     by_hand = overruled(network) & series.reflections.any(axis=1)
     as_measured = False if series._is_foreign is None else series._is_foreign[firsts] > 0
-    is_contradicted = count_contradictions(series, line_verdicts(network), by_hand).all(axis=1)
+    is_contradicted = count_contradictions(series, undoubted_verdicts(network), by_hand).all(axis=1)
     return np.where(by_hand.any(axis=1), is_contradicted, as_measured)
 
 
-def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
-    """Return how many reflections (L, K) speak against each candidate, by `verdicts` (L, S).
+def merge_tilts(reflections: np.ndarray, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
+    """Return `as_visibility` (L, R) under each known ±g of `group_reflections`.
 
     A reflection speaks if all its judged images agree. Those marked `by_hand` silence the others.
     """
-    counts = np.zeros((len(verdicts), len(series.candidates)), int)
-    reads_shown = np.isin(verdicts, SHOWN)
-    reads_extinct = np.isin(verdicts, EXTINCT)
-    for shows, is_member in zip(
-        *group_reflections(series.reflections, series.candidates), strict=True
-    ):
-        is_decisive = is_member & (reads_shown | reads_extinct) & by_hand
-        is_heard = np.where(is_decisive.any(axis=1, keepdims=True), is_decisive, is_member)
-        is_shown = (is_heard & reads_shown).any(axis=1, keepdims=True)
-        is_extinct = (is_heard & reads_extinct).any(axis=1, keepdims=True)
-        counts += (is_shown != is_extinct) & (is_shown != shows)
-    return counts
+    _, members = group_reflections(reflections, np.zeros((0, 3)))
+    visibility = as_visibility(verdicts)
+    is_decisive = by_hand & (visibility != 0)
+    is_silenced = (is_decisive @ members.T @ members) & ~is_decisive
+    heard = visibility * ~is_silenced
+    return ((heard > 0) @ members.T).astype(int) - (heard < 0) @ members.T
+
+
+def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
+    """Return how many reflections (L, K) speak against each candidate, by `verdicts` (L, S)."""
+    shows, _ = group_reflections(series.reflections, series.candidates)
+    visibility = merge_tilts(series.reflections, verdicts, by_hand)
+    return (visibility > 0).astype(int) @ ~shows + (visibility < 0).astype(int) @ shows
 
 
 def find_hidden_vectors(network: LineSet) -> np.ndarray:

@@ -81,6 +81,9 @@ def plot_evidence(
     footnotes = list_footnotes(rows)
     if any(row.has_vector and not row.burgers.startswith("±") for row in rows):
         footnotes.append("line sense from orange to white (FS/RH)")
+    if any(row.favourite for row in rows):
+        footnotes.append("in brackets: the favourite of an undecided line")
+    footnotes += [f"line {row.title}: {row.reason.why}" for row in rows if row.reason.why]
     figure = figure or plt.figure(FigureClass=CellFigure, layout="none")
     caption_em = CAPTION_EM + (TEXT_LINE_EM if shares_columns else 0)
     axes = _lay_out(figure, (len(rows), len(sources), len(columns)), caption_em, footnotes)
@@ -120,7 +123,7 @@ def _lay_out(
     line_pitch = n_sources * pitch + caption_em
 
     width = LABEL_EM + n_columns * pitch
-    foot = textwrap.wrap("; ".join(footnotes), int(width / LETTER_EM))
+    foot = textwrap.wrap(". ".join(footnotes), int(width / LETTER_EM))
     height = HEAD_EM + n_lines * line_pitch + len(foot) * TEXT_LINE_EM
     figure.set_size_inches(width * inch_per_em, height * inch_per_em)
     corner = 1 - GAP_EM / width, GAP_EM / height
@@ -136,11 +139,13 @@ def _lay_out(
 
 
 def _describe_line(network: DislocationNetwork, row: Row) -> str:
-    """Return the number of a line above its vector, or above the few vectors that remain."""
+    """Return the number of a line above its vector, or above its favourite."""
     texts = [f"line {row.title}"]
     if network.crystal_frame is None:
         return texts[0]
-    texts.append(("\nor ".join(map(vector_text, row.conclusion)) or row.burgers) + row.marks)
+    texts.append((vector_text(row.burgers) if row.has_vector else row.burgers) + row.marks)
+    if row.favourite:
+        texts.append(f"({vector_text(row.favourite)})")
     if np.isfinite(row.probability):
         texts.append(f"$P$ = {row.probability:.2f}")
     if row.has_vector and row.answer.basis:

@@ -13,11 +13,11 @@ from matplotlib.offsetbox import AnchoredOffsetbox, TextArea, VPacker
 from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from scipy.spatial.distance import cdist
 
-from hyperspy_stereo.crystallography.evidence_table.rows import CONTRADICTED, Entry
+from hyperspy_stereo.crystallography.evidence_table.rows import Entry
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.record import reflection_labels, series_of
-from hyperspy_stereo.lines.series.verdicts import EXTINCT
+from hyperspy_stereo.lines.series.verdicts import DOUBTED, EXTINCT
 from hyperspy_stereo.plotting.annotated.lines import arrow_area, g_text
 from hyperspy_stereo.plotting.evidence.crops import Crop
 from hyperspy_stereo.plotting.scene import nice_length
@@ -119,7 +119,7 @@ def write_verdict(ax: Axes, entry: Entry) -> None:
         size=text_size(),
         labelpad=2,
         weight="bold" if entry.verdict in EXTINCT else "normal",
-        color=OKABE_ITO["vermilion"] if CONTRADICTED in entry.marks else colour,
+        color=OKABE_ITO["vermilion"] if entry.verdict in DOUBTED else colour,
     )
 
 

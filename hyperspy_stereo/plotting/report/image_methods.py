@@ -38,8 +38,8 @@ MODE_NAMES = {
     "WB-TEM": "weak-beam dark-field TEM",
 }
 SETS_AND_CLASSES = (
-    "Otherwise the answer is the smallest probable set of vectors, and their class if they mostly "
-    "share one."
+    "An undecided line gets the vectors that its visibilities allow, and their class if they "
+    "mostly share one. A visibility that the other evidence contradicts is marked as doubted."
 )
 AXIS_SOURCES = {"arrows": "the directions of g", "parallax": "the parallax of the lines"}
 WITHOUT_DEPTHS = (

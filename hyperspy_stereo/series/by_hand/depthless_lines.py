@@ -14,7 +14,7 @@ from hyperspy_stereo.engines.multiview.result.assembly import judge_on_images, p
 from hyperspy_stereo.engines.multiview.result.of_tracks import SIGMA_PER_THICKNESS, follow_in_foil
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImage, PosedImages
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_depthless
+from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
 from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
@@ -71,27 +71,18 @@ def follow_changed_lines(
     offsets = positions - expected
     visibility = posed.measure_visibility(points, offsets)
     recordings = posed.as_recordings(network.image_shape)
-    verdicts, margins = judge_on_images(
+    measured, _ = judge_on_images(
         network, network.split_by_line(points), recordings, visibility, offsets, trust
     )
-    probability = weigh_depthless(network, margins)
-
-    def update(of_points: np.ndarray, of_lines: np.ndarray) -> np.ndarray:
-        updated = of_points.copy()
-        updated[is_changed] = of_lines[network.line_index[is_changed]]
-        return updated
-
-    original, by_hand = series._original_probability, series._verdicts_by_hand
+    is_new = is_changed[:, None]
+    by_hand = series._verdicts_by_hand
     network.series = replace(
         series,
         positions=positions,
         visibility=visibility.astype(np.float32),
-        probability=update(series.probability, probability),
-        _verdicts=update(series._verdicts, verdicts),
+        _verdicts=np.where(is_new, measured[network.line_index], series._verdicts),
         _lacks_depth=(lacks_depth(network) | is_changed).astype(np.uint8),
-        _original_probability=None if original is None else update(original, probability),
         # The caller gives the verdicts by hand again, which revises the new probabilities.
-        _verdicts_by_hand=None
-        if by_hand is None
-        else update(by_hand, np.full_like(verdicts, NO_VERDICT)),
+        _verdicts_by_hand=None if by_hand is None else np.where(is_new, NO_VERDICT, by_hand),
     )
+    decide_vectors(network, np.isin(range(network.n_lines), lines))

@@ -14,7 +14,7 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.engines.multiview.geometry import Geometry
-from hyperspy_stereo.engines.multiview.notes.families import object_to_indices
+from hyperspy_stereo.engines.multiview.notes.families import list_family, object_to_indices
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.engines.multiview.notes.orienting import MIN_STEREO_ANGLE_DEG, group_images
 from hyperspy_stereo.engines.multiview.planar.layout import detect_planar, lay_out_views
@@ -30,12 +30,12 @@ from hyperspy_stereo.engines.multiview.result.of_survey import place_findings
 from hyperspy_stereo.engines.multiview.result.of_tracks import list_depthless_segments
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import read_views
-from hyperspy_stereo.engines.multiview.visibility.extinctions import allow_for_rivals
+from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
 from hyperspy_stereo.engines.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.lines.series.verdicts import group_reflections, read_visibility
+from hyperspy_stereo.lines.series.verdicts import group_reflections, read_clear_visibility
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
@@ -48,7 +48,6 @@ from hyperspy_stereo.series.micrographs.surveying import (
 )
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
-VERDICT_LOG_ODDS = 3.0  # of a usual verdict
 ADVISED_TILT_DEG = 15
 OBSTACLE = "the images have no tilts"
 
@@ -108,26 +107,23 @@ def reconstruct_planar(
 def _check_indices(network: DislocationNetwork, notes: Notes, crystal: Crystal) -> None:
     """Keep only the vectors on which all plausible readings of the indices agree, and say why."""
     series = series_of(network)
-    visibility = read_visibility(network)
+    visibility = read_clear_visibility(network)
     objection = object_to_indices(notes, crystal, series.candidates, visibility)
     if objection is None:
         return
     if objection.is_refuted:
-        probability = np.zeros_like(series.probability)
         SeriesMetadata(network).note(are_indices_refuted=True)
         opening = "The lines get no Burgers vectors, as the reflections do not fit one indexing"
-    else:
+    elif len(objection.rivals):
         rivals = np.where(notes.has_g[:, None], objection.rivals, series.reflections)
         SeriesMetadata(network).note(rival_g=rivals.astype(int).ravel().tolist())
-        firsts = np.searchsorted(network.line_index, range(network.n_lines))
-        margins = VERDICT_LOG_ODDS * visibility
-        of_lines = allow_for_rivals(series.probability[firsts], network, margins)
-        probability = of_lines[network.line_index].astype(np.float32)
         opening = (
             "The reflections may not be of one indexing, so the lines get only the Burgers vectors "
-            "on which all plausible readings agree"
+            "on which all plausible readings agree, and their favourites hold for g as typed"
         )
-    network.series = replace(series, probability=probability)
+    else:
+        opening = "The vectors hold for the indices as typed, which the lines do not contradict"
+    decide_vectors(network)
     report_doubt(
         f"{opening}: {objection.cause}. Without tilts, each g must have the order and the signs "
         "of its indices as in one indexed pattern, such as 002, 1-11 and 2-20, and not those of "
@@ -180,9 +176,19 @@ def _describe_notes(notes: Notes, crystal: Crystal) -> dict[str, Any]:
             direction_label(uvw, has_four) if any(uvw) else "" for uvw in notes.zone_axis.tolist()
         ],
         "g_azimuth": np.where(notes.has_g, notes.g_azimuth, np.nan).tolist(),
+        "reachable_g": _list_unused_equivalents(notes, crystal),
         "registered_by": "features",
         "why_unrefined": OBSTACLE,
     }
+
+
+def _list_unused_equivalents(notes: Notes, crystal: Crystal) -> list[int]:
+    """Return the indices of the unused reflections that are equivalent to used ones."""
+    used = notes.indexed.g
+    members = {tuple(hkl.tolist()) for each in used for hkl in list_family(each, crystal)}
+    unused = [hkl for hkl in members if np.cross(used, hkl).any(axis=1).all()]
+    unused.sort(key=lambda hkl: (np.linalg.norm(hkl @ crystal.reciprocal).round(6), hkl))
+    return np.ravel(unused).astype(int).tolist()
 
 
 def _advise_tilt(geometry: Geometry, reflections: Sequence[str]) -> str:

@@ -22,6 +22,7 @@ from hyperspy_stereo.engines.multiview.specimen.survey import (
     survey_views,
 )
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
+from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.detection.features import Features
 from hyperspy_stereo.lines.detection.judging import find_clutter
@@ -101,15 +102,12 @@ def end_at_boundary(network: DislocationNetwork) -> None:
     lines = network.split_by_line(network.points_in_scan)
     by_boundary = assign_roles(lines, [boundary], measure_working_pixel(network))
     roles = np.where(by_boundary == Role.OTHER_GRAIN, by_boundary, line_roles(network))
-    is_beyond = (roles == Role.OTHER_GRAIN)[network.line_index, None]
-    assert network.burgers is not None
-    network.burgers = np.where(is_beyond, np.nan, network.burgers)
     network.series = replace(
         series,
-        probability=series.probability * ~is_beyond,
         _roles=roles[network.line_index].astype(np.uint8),
         _findings=(*series._findings, boundary),
     )
+    decide_vectors(network, roles == Role.OTHER_GRAIN)
 
 
 def warn_of_findings(network: DislocationNetwork) -> None:

@@ -28,7 +28,7 @@ from hyperspy_stereo.lines.series.findings import Finding
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
-from hyperspy_stereo.lines.series.verdicts import Verdict
+from hyperspy_stereo.lines.series.verdicts import DOUBTED, Verdict
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
@@ -317,7 +317,7 @@ class Inspector(Editor):
             the measured visibility.
         """
         self._check_index(index, "overrule")
-        choices = {each.label: each for each in Verdict} | {None: None}
+        choices = {each.label: each for each in Verdict if each not in DOUBTED} | {None: None}
         if verdict not in list(choices):
             raise ValueError(
                 f"verdict, the visibility of the line, is one of {', '.join(map(repr, choices))}; "

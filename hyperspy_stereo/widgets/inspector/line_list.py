@@ -11,13 +11,17 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.record.labels import labels_of, list_named_lines, titles_of
-from hyperspy_stereo.lines.series.answers import label_vectors, list_answers
-from hyperspy_stereo.lines.series.depthless import has_depths
-from hyperspy_stereo.lines.series.open_signs import format_g_dot_b, open_sign_vectors
+from hyperspy_stereo.lines.series.answers import list_answers
+from hyperspy_stereo.lines.series.open_signs import (
+    format_g_dot_b,
+    open_sign_vectors,
+    unsigned_label,
+)
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 ROW, ROW_WITHOUT_G_DOT_B = "{:>4} {:>6} {:>5} {:>3} {}", "{0:>4} {1:>6} {2:>5} {4}"
 HEADER_PX = 18
+HINT = "Click a line. ! marks a jump in depth, and brackets the favourite of an undecided line."
 STYLE = """<style>
 .stereo-line-list :is(select, option, .widget-html-content) { font: 11px/18px monospace; }
 .stereo-line-list :is(select, option) { padding: 0; }
@@ -31,7 +35,7 @@ class LineList:
     def __init__(self, size: tuple[int, int], on_select: Callable[[int], Any]) -> None:
         width, height = size
         layout = {"width": f"{width}px", "height": f"{height - HEADER_PX}px"}
-        self.rows = widgets.Select(layout=layout, tooltip="Click a line; ! marks a jump in depth")
+        self.rows = widgets.Select(layout=layout, tooltip=HINT)
         self.rows.observe(self._clicked, "value")
         self._header = widgets.HTML(layout={"height": f"{HEADER_PX}px"})
         self.widget = widgets.VBox([self._header, self.rows], layout={"flex": "0 0 auto"})
@@ -51,7 +55,7 @@ class LineList:
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         unsigned = open_sign_vectors(lines, np.searchsorted(lines.line_index, range(len(paths))))
-        answers = [] if has_depths(lines) else list_answers(lines)
+        answers = [] if lines.series is None else list_answers(lines)
         row = ROW if g_dot_b is not None and np.isfinite(g_dot_b).any() else ROW_WITHOUT_G_DOT_B
         names = escape(_unbroken(row.format("line", "length", "z", "g·b", "vector")))
         self._header.value = f"{STYLE}<b>{names}</b>"
@@ -64,8 +68,8 @@ class LineList:
             if key not in self._vector_labels:
                 self._vector_labels[key] = path_label(lines, path, frame)
             verdict = self._vector_labels[key]
-            if answers and not verdict:
-                verdict = " or ".join(label_vectors(answers[number], frame))
+            if answers and not verdict and len(answers[number].vectors):
+                verdict = f"({unsigned_label(answers[number].vectors[0], frame)})"
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
             text = row.format(

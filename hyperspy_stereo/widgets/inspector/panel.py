@@ -20,7 +20,13 @@ from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
 from hyperspy_stereo.lines.series.findings import list_set_aside
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import is_in_each_field, recording_noun, series_of
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    Verdict,
+    line_verdicts,
+    measured_verdicts,
+    undoubted_verdicts,
+)
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import depth_scalar, plot_network
@@ -438,7 +444,7 @@ class Panel:
         if (number := inspector.selected) is None:
             return
         measured = Verdict(measured_verdicts(inspector.lines)[number, index])
-        present = Verdict(line_verdicts(inspector.lines)[number, index])
+        present = Verdict(undoubted_verdicts(inspector.lines)[number, index])
         verdict = crop_row.next_verdict(measured, present)
         label = None if verdict is None else verdict.label
         inspector._try(inspector.overrule, self._middle_of(number), index, label)

@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.series.record import (
 )
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.widgets.inspector.crop_row import CropRow
-from hyperspy_stereo.widgets.inspector.wording import describe_remaining, describe_vector
+from hyperspy_stereo.widgets.inspector.wording import describe_reason, describe_vector
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
@@ -169,7 +169,7 @@ class SeriesBar:
             length = f"{lines.line_lengths[number]:.4g} {escape(lines.units)}"
             self.facts.value = (
                 f"<b>Line {row.title}</b>: {length}; {describe_vector(lines, row)}<br>"
-                f"{describe_remaining(lines, number)}"
+                f"{describe_reason(row)}"
             )
             if self._vectors:
                 probability = series_of(lines, "inspect").probability[lines.line_index == number][0]

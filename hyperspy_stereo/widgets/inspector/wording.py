@@ -7,25 +7,15 @@ from html import escape
 import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import (
-    MAX_LISTED_VECTORS,
-    NONE_FITS,
     Row,
     collect_rows,
 )
 from hyperspy_stereo.engines.light_field.by_hand.change import find_new_lines
 from hyperspy_stereo.lines.record.labels import labels_of, titles_of
-from hyperspy_stereo.lines.series.depthless import has_depths
-from hyperspy_stereo.lines.series.findings import Role, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
-from hyperspy_stereo.lines.series.verdicts import (
-    Verdict,
-    line_verdicts,
-    overruled,
-    remaining_vectors,
-)
 from hyperspy_stereo.runtime.summaries import (
     describe_explained,
     format_explained,
@@ -36,11 +26,6 @@ from hyperspy_stereo.widgets.editing.edit_file import Edit
 
 MAX_LISTED_LINES = 12
 CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
-WHY_NO_VECTOR = {
-    NONE_FITS: "no candidate for b fits",
-    Role.PARTIAL.label: "it bounds a possible stacking fault, so it may be a partial",
-    Role.OTHER_GRAIN.label: "it is in or beyond a boundary, where g is different",
-}
 SORTING_VERBS = {
     "reject": "Rejected",
     "accept": "Accepted",
@@ -81,13 +66,15 @@ def describe_edit(
     if edit.tool == "set_name":
         return f"Line {labels[selected]} is called {edit.name or 'by its number'}."
     line = f"line {titles_of(after)[selected]}"
+    followers = _describe_followers(before, after, selected)
     if edit.tool == "set_vector":
-        return f"Gave {line} the vector {edit.vector}."
+        return f"Gave {line} the vector {edit.vector}.{followers}"
     recording = name_recording(after, edit.judged_scan)
     if edit.verdict:
         (row,) = collect_rows(after, [selected], [[edit.judged_scan]])
-        return f"Marked {line} as {edit.verdict} in {recording}. Now {_state_vector(row)}."
-    return f"Restored the measured visibility of {line} in {recording}."
+        marked = f"Marked {line} as {edit.verdict} in {recording}"
+        return f"{marked}. Now {_state_vector(row)}.{followers}"
+    return f"Restored the measured visibility of {line} in {recording}.{followers}"
 
 
 def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
@@ -102,17 +89,30 @@ def _describe_sorting(edit: Edit, before: DislocationNetwork, after: Dislocation
 
 
 def _state_vector(row: Row) -> str:
-    """Return the vector, the set or the class of a line with its probability, as plain text."""
-    if not row.conclusion:
-        return "b is undecided" if row.burgers != NONE_FITS else WHY_NO_VECTOR[NONE_FITS]
+    """Return the vector of a line, or else its favourite, with its probability, as plain text."""
     probability = "" if np.isnan(row.probability) else f" ({row.probability:.0%})"
-    is_listed = row.has_vector or len(row.remaining) <= MAX_LISTED_VECTORS
-    return f"b {'=' if is_listed else 'is among'} {' or '.join(row.conclusion)}{probability}"
+    if row.has_vector:
+        return f"b = {row.burgers}{probability}"
+    if row.favourite:
+        return f"b is undecided, with the favourite {row.favourite}{probability}"
+    return "b is undecided"
+
+
+def _describe_followers(before: DislocationNetwork, after: DislocationNetwork, line: int) -> str:
+    """Return a sentence on the other lines whose vectors an edit of one line has changed."""
+    others = [title for title in _list_changed(before, after) if title != titles_of(after)[line]]
+    if not others:
+        return ""
+    return f" As b is conserved at junctions, this also changes line {', '.join(others)}."
+
+
+def _list_changed(before: DislocationNetwork, after: DislocationNetwork) -> list[str]:
+    earlier, later = (_list_vectors(lines) for lines in (before, after))
+    return [title for title, uvw in later.items() if uvw != earlier.get(title, [0, 0, 0])]
 
 
 def _describe_new_vectors(before: DislocationNetwork, after: DislocationNetwork) -> str:
-    earlier, later = (_list_vectors(lines) for lines in (before, after))
-    changed = [title for title, uvw in later.items() if uvw != earlier.get(title, [0, 0, 0])]
+    changed = _list_changed(before, after)
     listed = ", ".join(changed[:MAX_LISTED_LINES]) + " and more" * (len(changed) > MAX_LISTED_LINES)
     return f"Changed vectors: {len(changed)}" + (f", of line {listed}." if changed else ".")
 
@@ -135,48 +135,17 @@ def _describe_match(lines: DislocationNetwork) -> str:
 
 
 def describe_vector(network: DislocationNetwork, row: Row) -> str:
-    """Return the vector of a line with its origin, or why it has none."""
-    series = series_of(network, "inspect")
+    """Return the vector of a line with its origin, or else its favourite."""
     point = np.searchsorted(network.line_index, row.line)
-    choice = Choice(choices_of(series)[point])
+    choice = Choice(choices_of(series_of(network, "inspect"))[point])
     if choice in CHOSEN_BY:
         return f"b = {row.burgers}, {CHOSEN_BY[choice]}"
-    if row.conclusion:
-        return escape(_state_vector(row))
-    for reason in (row.burgers, Role(line_roles(network)[row.line]).label):
-        if reason in WHY_NO_VECTOR:
-            return WHY_NO_VECTOR[reason]
-    is_weighed = series.probability[point].any() or any(entry.marks for entry in row.entries)
-    if is_weighed or not has_depths(network):
-        return "b is undecided"
-    if SeriesMetadata(network).courses:  # also a line that only its parallax has given
-        return "no vector was fitted to it"
-    return "not fitted since it was changed"
+    return escape(_state_vector(row))
 
 
-def describe_remaining(network: DislocationNetwork, line: int) -> str:
-    """Return a sentence about the vectors that the verdicts on a line allow, and how surely.
-
-    A true line can have conflicting verdicts, and "residual" can be weak contrast. So the verdicts
-    alone justify neither deleting a line nor setting its vector.
-    """
-    if network.crystal_frame is None:
-        return ""
-    vectors = remaining_vectors(network, line)
-    if len(vectors) == 0:
-        return "Its visibilities conflict, as those of many true lines do. Check the crops."
-    listed = ", ".join(
-        unsigned_label(uvw, network.crystal_frame) for uvw in vectors[:MAX_LISTED_VECTORS]
-    )
-    if len(vectors) > MAX_LISTED_VECTORS:
-        listed += f" and {len(vectors) - MAX_LISTED_VECTORS} more"
-    if len(vectors) > 1:
-        return f"The visibility allows {listed}."
-    verdicts = line_verdicts(network)[line]
-    is_faint = (verdicts == Verdict.RESIDUAL) & ~overruled(network)[line]
-    if is_faint.any() and Verdict.INVISIBLE not in verdicts:
-        recording = name_recording(network, int(is_faint.argmax()))
-        return f"The visibility allows {listed}, unless {recording} is only weak there."
-    if np.isnan(vectors_up_to_sign(network, np.flatnonzero(network.line_index == line))).all():
-        return f"The visibility allows {listed}, but that alone is often wrong."
-    return f"The visibility allows {listed}."
+def describe_reason(row: Row) -> str:
+    """Return why a line is undecided and what would decide it, or what has decided it."""
+    if row.reason.why:
+        return escape(f"Why: {row.reason.why}. To decide: {row.reason.remedy}.")
+    is_measured = np.isfinite(row.answer.set_probability)
+    return f"Decided by the {row.answer.basis}." if is_measured and row.answer.basis else ""

@@ -12,7 +12,7 @@ import ipywidgets as widgets
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.lines.record.labels import find_numbered_lines, names_of
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.questions import find_clearest_images
+from hyperspy_stereo.lines.series.questions import find_clearest_image
 from hyperspy_stereo.lines.series.record import reflection_labels
 from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
@@ -117,7 +117,7 @@ class QuestionPane:
         assert line is not None
         (row,) = collect_rows(network, [line], [[question.index]])
         self._text.value = f"{_in_bold(question.text)} So far, {self._describe(network, row)}."
-        clearest = int(find_clearest_images(network)[line])
+        clearest = find_clearest_image(network, line, besides=question.index)
         images = {"The line in": clearest, "<b>Its place in</b>": question.index}
         for crop, (opening, image) in zip(self._crops, images.items(), strict=True):
             g = escape(reflection_labels(network)[image])

@@ -14,7 +14,9 @@ from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
 from hyperspy_stereo.engines.refinement.curves import unit
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
+from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
+from hyperspy_stereo.lines.series.verdicts import find_allowed_vectors
 from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
@@ -100,8 +102,15 @@ def _balance(network: DislocationNetwork, node: Node, choices: np.ndarray) -> bo
     unknown = np.flatnonzero(np.isnan(network.burgers[node.points, 0]))
     if len(unknown) == 0:
         return not is_unbalanced(excess)
-    is_of_line = network.line_index == network.line_index[node.points[unknown[0]]]
-    for candidate in series_of(network).candidates:
+    point = node.points[unknown[0]]
+    line = network.line_index[point]
+    is_of_line = network.line_index == line
+    # A line keeps the ±b that it has, and no line gets a vector that its verdicts exclude.
+    candidates = series_of(network).candidates[find_allowed_vectors(network)[line]]
+    unsigned = open_sign_vectors(network, np.array([point]))
+    if np.isfinite(unsigned).all():
+        candidates = np.vstack([unsigned, 0.0 - unsigned])
+    for candidate in candidates:
         if not is_unbalanced(excess + node.senses[unknown[0]] * candidate):
             network.burgers[is_of_line] = candidate
             choices[is_of_line] = Choice.CONSERVATION

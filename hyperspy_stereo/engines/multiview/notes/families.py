@@ -18,32 +18,28 @@ from hyperspy_stereo.crystal.symmetry import laue_operations
 from hyperspy_stereo.engines.multiview.notes.notes import Notes
 from hyperspy_stereo.engines.multiview.polylines import normalise
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_confirmation
-from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 
 # Between the angle of two arrows and that of their reflections, which a tilt changes:
 MAX_CONFIRMING_ERROR_DEG = 17.0
 MIN_REFUTING_ERROR_DEG = 33.0
-# Of the lines that fit no Burgers vector, if the indices are refuted:
-MIN_UNFIT_LINES = 3
-MIN_UNFIT_FRACTION = 0.12
-MAX_REMAINING_FRACTION = 1 / 3  # of those lines, under the best other members of the families
 # For two images of one g that cannot be under one reflection:
 MIN_OWN_LINES = 2  # that each shows alone
 MIN_DIFFERING_FRACTION = 0.25  # of the lines that either shows
 # Log odds by which the lines must prefer another reading to the typed one, for it to be plausible.
 MIN_RIVAL_LOG_ODDS = 0.5
-MIN_RIVAL_LOG_ODDS_IN_DOUBT = -3.0  # if something else speaks against the typed indices
-N_KEPT_INDEXINGS = 200  # while the images are added one by one
+MIN_RIVAL_LOG_ODDS_IN_CONFLICT = -3.0  # if the typed one contradicts arrows, zones or itself
 
 
 class Objection(NamedTuple):
     """The `cause` of a doubt as a clause, and whether the indices are `refuted` by it.
 
-    If they are not, `rivals` (n, S, 3) are the other plausible readings of all reflections.
+    If they are not, `rivals` (n, S, 3) are the other plausible readings of all reflections. A doubt
+    that `is_of_spelling` has rivals only if the lines speak for them.
     """
 
     cause: str
-    is_refuted: bool
+    is_refuted: bool = False
+    is_of_spelling: bool = False
     rivals: np.ndarray = np.zeros((0, 0, 3))
 
 
@@ -61,7 +57,7 @@ def object_to_indices(
     candidates : (K, 3) ndarray
         Indices of the Burgers vectors.
     visibility : (L, S) ndarray
-        1 where an image shows a line, -1 where it does not, and 0 where that is unknown.
+        1 where an image shows a long line, -1 where it does not, and 0 where that is unknown.
     """
     visibility = visibility[:, notes.has_g]
     indexed = notes.indexed
@@ -71,11 +67,12 @@ def object_to_indices(
     errors = _compare_arrows(indexed, list(indexed.g[:, None]), crystal)
     if (errors <= MAX_CONFIRMING_ERROR_DEG).all():
         return None
-    objection = _find_objection(indexed, families, errors, crystal, candidates, visibility)
+    objection = _find_objection(indexed, families, errors, crystal, visibility)
     if objection is not None and objection.is_refuted:
         return objection
 
-    min_log_odds = MIN_RIVAL_LOG_ODDS if objection is None else MIN_RIVAL_LOG_ODDS_IN_DOUBT
+    is_in_conflict = objection is not None and not objection.is_of_spelling
+    min_log_odds = MIN_RIVAL_LOG_ODDS_IN_CONFLICT if is_in_conflict else MIN_RIVAL_LOG_ODDS
     min_log_odds += weigh_confirmation(visibility, indexed.g, candidates).sum()
     readings = [
         reading
@@ -84,7 +81,7 @@ def object_to_indices(
         and not _contradicts_arrows(replace(indexed, g=reading), crystal)
     ]
     if not readings:
-        return None
+        return None if is_in_conflict else objection
     rivals = np.zeros((len(readings), *notes.g.shape))
     rivals[:, notes.has_g] = readings
     if objection is not None:
@@ -92,7 +89,7 @@ def object_to_indices(
     changed = (readings[0] != indexed.g).any(axis=1).argmax()
     label = plane_label(readings[0][changed].tolist(), crystal.hexagonal)
     cause = f"the lines would fit better if {indexed.names[changed]} had g = {label}"
-    return Objection(cause, False, rivals)
+    return Objection(cause, rivals=rivals)
 
 
 def _contradicts_arrows(notes: Notes, crystal: Crystal) -> bool:
@@ -136,7 +133,6 @@ def _find_objection(
     families: list[np.ndarray],
     errors: np.ndarray,
     crystal: Crystal,
-    candidates: np.ndarray,
     visibility: np.ndarray,
 ) -> Objection | None:
     """Return what speaks against the reflections, whose arrows are off by some `errors` (S, S)."""
@@ -159,22 +155,10 @@ def _find_objection(
             pair = f"{notes.names[first]} and {notes.names[second]}"
             return Objection(f"{pair} have the same g, but show different lines", are_families)
 
-    is_tested = (visibility > 0).any(axis=1) & (np.count_nonzero(visibility, axis=1) >= 2)
-    visibility = visibility[is_tested]
-    n_unfit = count_unfit_lines(list(notes.g[:, None]), candidates, visibility)
-    if n_unfit >= max(MIN_UNFIT_LINES, MIN_UNFIT_FRACTION * len(visibility)):
-        n_remaining = count_unfit_lines([notes.g[:1], *families[1:]], candidates, visibility)
-        if n_remaining <= MAX_REMAINING_FRACTION * n_unfit:
-            cause = (
-                f"{n_unfit} of {len(visibility)} lines fit no Burgers vector, and only "
-                f"{n_remaining} would remain under equivalent reflections"
-            )
-            return Objection(cause, are_families)
-
     if np.abs(np.sum(notes.g * notes.zone_axis, axis=1)).max() > 1e-6:
-        return Objection("a g is not normal to its zone axis", is_refuted=False)
+        return Objection("a g is not normal to its zone axis")
     if are_families:
-        return Objection("all are written like the names of their families", is_refuted=False)
+        return Objection("all are written like the names of their families", is_of_spelling=True)
     return _object_to_zones(notes, families, crystal)
 
 
@@ -201,29 +185,13 @@ def _object_to_zones(
         f"they are not of one zone, but would be if {', or if '.join(suspects)} (for images near "
         "several zone axes, give zone_axis)"
     )
-    return Objection(cause, is_refuted=False)
+    return Objection(cause, is_of_spelling=True)
 
 
 def list_family(hkl: np.ndarray, crystal: Crystal) -> np.ndarray:
     """Return one sign (n, 3) of each reflection that is equivalent to a given one."""
     members = np.unique(hkl @ np.array(laue_operations(crystal)), axis=0)
     return members[[is_positive(member) for member in members]]
-
-
-def count_unfit_lines(
-    choices: list[np.ndarray], candidates: np.ndarray, visibility: np.ndarray
-) -> int:
-    """Return how many lines fit no candidate, with the best of the `choices` (n, 3) of each g."""
-    # (indexings, L, K): which vectors the images so far allow for each line.
-    is_allowed = np.ones((1, len(visibility), len(candidates)), bool)
-    n_unfit = np.zeros(1, int)
-    for reflections, of_image in zip(choices, visibility.T, strict=True):
-        expected = np.where(np.abs(reflections @ candidates.T) > MIN_VISIBLE_G_DOT_B, 1, -1)
-        agrees = expected[:, None] * of_image[:, None] >= 0
-        is_allowed = np.concatenate(is_allowed[:, None] & agrees)
-        n_unfit = np.count_nonzero(~is_allowed.any(axis=2), axis=1)
-        is_allowed = is_allowed[np.argsort(n_unfit, kind="stable")[:N_KEPT_INDEXINGS]]
-    return int(n_unfit.min())
 
 
 def _show_other_lines(first: np.ndarray, second: np.ndarray) -> bool:

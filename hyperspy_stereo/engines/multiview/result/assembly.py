@@ -14,32 +14,24 @@ from hyperspy_stereo.engines.light_field.by_hand.change import from_scan
 from hyperspy_stereo.engines.multiview.polylines import Polylines, interpolate_along, resample
 from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance
 from hyperspy_stereo.engines.multiview.visibility.blank_areas import find_blank_areas
-from hyperspy_stereo.engines.multiview.visibility.extinctions import (
-    heed_extinctions,
-    pool_inseparable,
-    weigh_depthless,
-)
+from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
 from hyperspy_stereo.engines.multiview.visibility.foreign import find_foreign_lines, measure_misfits
 from hyperspy_stereo.engines.multiview.visibility.judging import (
     Judgement,
     judge_lines,
     with_known_margins,
 )
-from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading, pool_classes
-from hyperspy_stereo.engines.multiview.visibility.twins import pool_twins
+from hyperspy_stereo.engines.multiview.visibility.threading_lines import are_threading
 from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
-from hyperspy_stereo.lines.series.answers import match_up_to_sign, name_classes
-from hyperspy_stereo.lines.series.depthless import find_depthless_lines
-from hyperspy_stereo.lines.series.findings import WITHOUT_VECTOR, Finding, Role, line_roles
+from hyperspy_stereo.lines.series.findings import Finding, Role, line_roles
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
-from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.partials import assign_roles
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, is_by_geometry, is_in_each_field
-from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE, find_hidden_vectors
+from hyperspy_stereo.lines.series.verdicts import MIN_DETECTED_VISIBLE
 from hyperspy_stereo.runtime.threads import in_threads
 
 FITTED_WORKING_PIXEL_NM = 2.3  # suits the lines of bright-field STEM, whose contrast is fitted
@@ -128,8 +120,8 @@ def assemble_segments(
     """Return one or more segments with the frame, the unit and the record of a `template`.
 
     Their probabilities are those of the `candidates` (K, 3). The `visibility` (N, S) is that of
-    their points in each recording. In images the lines also get their verdicts, and lose the
-    vectors that these contradict. So do the lines at the sheets among the `findings`.
+    their points in each recording. In images the lines also get their verdicts, and the
+    vectors that follow from these. The lines at the sheets among the `findings` get none.
     """
     points = np.vstack([segment.points for segment in segments])
     sizes = np.array([len(segment.points) for segment in segments])
@@ -259,58 +251,24 @@ def judge_on_images(
 
 
 def _add_judgement(network: LineSet, judgement: Judgement) -> None:
-    """Store the verdicts, and withhold the vectors and the signs that are in doubt."""
+    """Store the verdicts, and give the vectors that follow from them."""
     series, line_index = network.series, network.line_index
     assert series is not None and network.burgers is not None
     misfits = measure_misfits(network, judgement.margins)
-    roles = line_roles(network)
-    misfits[roles != Role.LINE] = np.nan
+    misfits[line_roles(network) != Role.LINE] = np.nan
     foreign = find_foreign_lines(misfits, network.line_lengths)
-    of_lines = _weigh_verdicts(network, judgement) * foreign.credit[:, None]
-    of_lines[np.isin(roles, list(WITHOUT_VECTOR))] = 0
+    SeriesMetadata(network).note(foreign_fraction=foreign.fraction)
     if is_by_geometry(network) and are_threading(network):
-        assert network.crystal_frame is not None
-        classes = name_classes(series.candidates, network.crystal_frame)
-        has_g = series.reflections.any(axis=1)
-        g_dot_b = series.reflections[has_g] @ series.candidates.T
-        of_lines = pool_classes(of_lines, classes, judgement.verdicts[:, has_g], g_dot_b)
         SeriesMetadata(network).note(are_lines_threading=True)
-    if SeriesMetadata(network).is_twin_open:
-        of_lines = pool_twins(of_lines, series.reflections, series.candidates)
-    of_lines[:, find_hidden_vectors(network)] = 0
-    probability = of_lines[line_index].astype(np.float32)
-    is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
-    if is_by_geometry(network) and is_signed.any():
-        is_signed &= probability.argmax(axis=1) == series.probability.argmax(axis=1)
-    hidden = series.candidates[find_hidden_vectors(network)]
-    is_signed &= ~match_up_to_sign(np.nan_to_num(network.burgers), hidden).any(axis=1)
-    network.burgers = np.where(is_signed[:, None], network.burgers, np.nan)
     network.series = replace(
         series,
-        probability=probability,
+        _original_probability=None,
         _verdicts=judgement.verdicts[line_index],
         _is_foreign=foreign.is_foreign[line_index].astype(np.uint8),
     )
-    SeriesMetadata(network).note(foreign_fraction=foreign.fraction)
-
-
-def _weigh_verdicts(network: LineSet, judgement: Judgement) -> np.ndarray:
-    """Return the probabilities (L, K) of the vectors, as far as the extinctions support them."""
-    series, frame = network.series, network.crystal_frame
-    assert series is not None
-    probability = series.probability[np.searchsorted(network.line_index, range(network.n_lines))]
-    if frame is None or not is_by_geometry(network):
-        return probability
-    if SeriesMetadata(network).are_indices_refuted:
-        return np.zeros_like(probability)
-    known = judgement.margins, series.reflections, series.candidates
-    if frame.hexagonal:  # the law of the contrast, which is mostly that of cubic metals, errs there
-        revised = heed_extinctions(probability, *known)
-        revised = pool_inseparable(revised, *known, name_classes(series.candidates, frame))
-        probability = np.where(line_roles(network)[:, None] == Role.LINE, revised, probability)
-    is_depthless = find_depthless_lines(network)
-    probability[is_depthless] = weigh_depthless(network, judgement.margins)[is_depthless]
-    return probability
+    is_unsigned = np.isnan(network.burgers)  # also where a junction contradicts the sign
+    decide_vectors(network)
+    network.burgers[is_unsigned] = np.nan
 
 
 def project_points(poses: np.ndarray, points: np.ndarray) -> np.ndarray:

@@ -40,7 +40,7 @@ from hyperspy_stereo.lines.series.findings import LOOPS, Finding, line_roles
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, undoubted_verdicts
 from hyperspy_stereo.runtime.threads import in_threads
 
 NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
@@ -224,7 +224,7 @@ def make_template(
 
 def drop_unseen_lines(network: AnyLines) -> AnyLines:
     """Return a network without the lines that lack a depth, and have only residual contrast."""
-    verdicts = line_verdicts(network)
+    verdicts = undoubted_verdicts(network)
     detected = network.split_by_line(np.nan_to_num(series_of(network).visibility))
     clearest = [along_line.sum(axis=0).argmax() for along_line in detected]
     is_seen = np.isin(verdicts, SHOWN).any(axis=1)

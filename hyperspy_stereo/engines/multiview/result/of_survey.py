@@ -10,8 +10,8 @@ from hyperspy_stereo.engines.multiview.result.assembly import Segment
 from hyperspy_stereo.engines.multiview.result.of_tracks import MIN_REGION_FRACTION
 from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.multiview.specimen.survey import Survey
-from hyperspy_stereo.lines.series.answers import match_up_to_sign
 from hyperspy_stereo.lines.series.findings import Finding, Role
+from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.poses import moved_points
 
 # Of a loop whose plane is given:

@@ -1,7 +1,8 @@
 """A boundary that is seen edge-on has no fringes, but a step of brightness.
 
 Small-angle boundaries and bend contours have steps too. So a clear step ends the grain only if the
-lines beyond it do not confirm the reflections, and a faint one only if they contradict them.
+long lines beyond it confirm the reflections less than the others do, and a faint one only if they
+contradict them.
 """
 
 from __future__ import annotations
@@ -16,11 +17,10 @@ from skimage.measure import block_reduce
 from hyperspy_stereo.engines.multiview.visibility.extinctions import weigh_confirmation
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.series.findings import Finding, Kind
-from hyperspy_stereo.lines.series.partials import measure_working_pixel
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.unplaced import find_placed_images
-from hyperspy_stereo.lines.series.verdicts import read_visibility
+from hyperspy_stereo.lines.series.verdicts import read_clear_visibility
 
 BINNED_SIDE_PX = 120
 # In binned pixels:
@@ -37,7 +37,7 @@ CLEAR_MEAN_GRADIENT = 2.1  # in two images; simulated bend contours stay below
 # Between the steps of one boundary in two images:
 MAX_ANGLE_DEG = 15.0
 MAX_SEAM_DISTANCE_PX = 1.5  # binned; a step that is the same in all images is the camera's
-FULL_WEIGHT_PX = 40.0  # working pixels; the verdicts on shorter lines are mistaken more often
+MIN_COMPARED_LINES = 3  # long ones before a step, which tell how well the reflections fit
 DECISIVE_LOG_ODDS = 3.0  # that some lines confirm the reflections, or contradict them
 
 
@@ -65,25 +65,27 @@ def find_grain_boundary(network: LineSet) -> Finding | None:
         return None
 
     confirmation = weigh_confirmation(
-        read_visibility(network), series.reflections, series.candidates
+        read_clear_visibility(network), series.reflections, series.candidates
     )
+    is_tested = confirmation != 0
     points = network.points_in_scan
     centres = np.array([line.mean(axis=0) for line in network.split_by_line(points)])
-    lengths = network.line_lengths / network.pixel_size / measure_working_pixel(network)
-    confirmation *= np.minimum(lengths / FULL_WEIGHT_PX, 1)
+    lengths = network.line_lengths
     is_clear = sum(step.strength >= CLEAR_MEAN_GRADIENT for step in steps) >= 2
     boundaries = []
     for step in steps:
         is_brighter = moved_points(poses[step.image][:2], centres) @ step.normal > step.distance
         sides = [is_brighter, ~is_brighter]
         is_beyond = min(sides, key=lambda side: (confirmation @ side, lengths @ side))
-        if not all(side.any() for side in sides):
+        n_in_first = np.sum(is_tested & ~is_beyond)
+        if n_in_first < MIN_COMPARED_LINES:
             continue
         of_beyond = confirmation @ is_beyond
-        # Wrong indices spoil both sides alike.
-        as_in_first = min(confirmation[~is_beyond].mean(), 0) * is_beyond.sum()
-        is_contradicted = of_beyond < as_in_first - DECISIVE_LOG_ODDS
-        if is_contradicted or (is_clear and of_beyond < DECISIVE_LOG_ODDS):
+        of_each_in_first = confirmation @ ~is_beyond / n_in_first
+        # Wrong indices spoil both sides alike. Beyond a faint step, the lines must do worse.
+        of_each = of_each_in_first if is_clear else min(of_each_in_first, 0)
+        expected = of_each * np.sum(is_tested & is_beyond)
+        if of_beyond < min(expected - DECISIVE_LOG_ODDS, DECISIVE_LOG_ODDS):
             sense = 1 if is_beyond is is_brighter else -1
             outline = _outline_plane(step, sense, poses[step.image], points)
             boundaries.append((lengths @ is_beyond, Finding(outline, Kind.BOUNDARY, np.inf)))

@@ -23,17 +23,16 @@ MEAN_BUCKLING = 0.6  # g·(b × u) of a line whose direction is not known
 # From which the candidates themselves are in doubt:
 MIN_SUSPECT_LINES = 3
 MIN_SUSPECT_FRACTION = 0.25  # of the length
-REMAINING_CREDIT = 0.1  # of the probabilities of a foreign line
+MIN_CREDIT = 0.1  # of the probabilities of the other lines
 
 
 class ForeignLines(NamedTuple):
-    """Whether each line `is_foreign`, and the factor `credit` (L,) on its probabilities.
+    """Whether each line `is_foreign`, and the `fraction` of the length that fits no candidate.
 
-    The `fraction` of the length that fits no candidate is 0 if mistaken verdicts can explain it.
+    That fraction is 0 if mistaken verdicts can explain it.
     """
 
     is_foreign: np.ndarray
-    credit: np.ndarray
     fraction: float
 
 
@@ -66,11 +65,14 @@ def find_foreign_lines(misfits: np.ndarray, lengths: np.ndarray) -> ForeignLines
     is_suspect = misfits > MIN_SUSPECT_MISFIT
     fraction = float(lengths @ is_suspect / (lengths @ np.isfinite(misfits) + 1e-9))
     if is_suspect.sum() < MIN_SUSPECT_LINES or fraction < MIN_SUSPECT_FRACTION:
-        is_foreign = misfits > MIN_FOREIGN_MISFIT
-        return ForeignLines(is_foreign, np.where(is_foreign, REMAINING_CREDIT, 1.0), 0.0)
+        return ForeignLines(misfits > MIN_FOREIGN_MISFIT, 0.0)
+    return ForeignLines(is_suspect, fraction)
+
+
+def measure_credit(foreign_fraction: float) -> float:
+    """Return the factor on the probabilities of the lines that fit, among so many foreign ones."""
     # For each foreign line that betrays itself, about one more vanishes just as a candidate does.
-    of_others = max(1 - fraction / (1 - fraction + 1e-9), REMAINING_CREDIT)
-    return ForeignLines(is_suspect, np.where(is_suspect, REMAINING_CREDIT, of_others), fraction)
+    return max(1 - foreign_fraction / (1 - foreign_fraction + 1e-9), MIN_CREDIT)
 
 
 def warn_of_foreign_lines(network: LineSet) -> None:

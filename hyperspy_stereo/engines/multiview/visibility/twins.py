@@ -37,10 +37,3 @@ def choose_twin(geometry: Geometry, orientations: Orientations) -> Orientations:
     if log_likelihoods[best] - log_likelihoods[second] < MIN_LOG_ODDS:
         return orientations
     return orientations._replace(foils=indexings[best], crystal_to_foil=rotations[best], rivals=())
-
-
-def pool_twins(probability: np.ndarray, reflections: np.ndarray, uvw: np.ndarray) -> np.ndarray:
-    """Return probabilities (L, K) that are equal for the vectors which only glide planes part."""
-    g_dot_b = uvw @ reflections.T
-    is_alike = np.isclose(g_dot_b[:, None], g_dot_b).all(axis=2)
-    return probability @ (is_alike / is_alike.sum(axis=0))
