@@ -163,8 +163,8 @@ def reconstruct_series(
     refine : bool, optional
         Whether the contrast of images is fitted, which needs bright-field STEM under at least two
         reflections. By default it is fitted where that takes a few minutes: up to about 0.5 µm on
-        a side. ``DislocationNetwork.refine_region`` fits a part of a larger field of view
-        afterwards.
+        a side, and only if the area has no artefacts, small loops or boundary, which the model
+        lacks. ``DislocationNetwork.refine_region`` fits a part of a larger field of view later.
     collection_angle : float, optional
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI, PolygonROI or mask, optional
@@ -189,7 +189,7 @@ def reconstruct_series(
         uses it.
     min_probability : float, optional
         Lowest probability for which a line is given its Burgers vector, from 0 to 1. The default is
-        0.88 for scans and 0.8 for images. Without a fit of the contrast, signs need 0.75.
+        0.88 for scans and 0.65 for images. Without a fit of the contrast, signs need 0.75.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.

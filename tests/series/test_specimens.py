@@ -28,7 +28,7 @@ def reconstruct_specimen(folder, metal, mode, features):
     images, given, truths = load_field(folder / "area.json")
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        network = reconstruct_series(images, **given | {"refine": False})
+        network = reconstruct_series(images, **given)
     return network, images, Comparison(network, truths, score_field(network, truths)["offset"])
 
 
@@ -52,6 +52,10 @@ def test_loops_are_closed_and_counted_by_class(irradiated):
     assert loops.classes["loops"].sum() == len(loops) == len(loops.table)
     assert loops.classes["number_density"].sum() == pytest.approx(loops.number_density[0])
     assert sum(bars.datavalues.sum() for bars in network.plot_loops().containers) == len(loops)
+
+
+def test_a_small_area_with_loops_keeps_its_geometry_by_default(irradiated):
+    assert SeriesMetadata(irradiated[0]).why_unrefined == "the area has small loops"
 
 
 def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):

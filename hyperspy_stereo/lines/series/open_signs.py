@@ -11,6 +11,7 @@ from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.record import is_by_geometry
 from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.runtime.provenance import stereo_entry
 
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 MAX_INDEX_ERROR = 1e-4  # of two candidates that are opposite
 MIN_PROBABILITY = 0.65  # of a vector that images give by default; nine in ten are then right
-MIN_SIGNED_PROBABILITY = 0.75  # in images, whatever the user asks of ±b
+MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast, whatever the user asks of ±b
 ALL = slice(None)
 DOUBTS_OF_SIGNS = {
     DoubtCode.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
@@ -41,7 +42,7 @@ def min_signed_probability(network: LineSet, min_probability: float | None = Non
         return np.inf
     if min_probability is None:
         min_probability = SeriesMetadata(network).min_probability
-    return max(min_probability, MIN_SIGNED_PROBABILITY if kind_of(network).has_open_signs else 0.0)
+    return max(min_probability, MIN_SIGNED_PROBABILITY if is_by_geometry(network) else 0.0)
 
 
 def open_sign_vectors(network: LineSet, points: np.ndarray | slice = ALL) -> np.ndarray:

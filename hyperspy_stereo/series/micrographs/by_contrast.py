@@ -198,8 +198,8 @@ def _warn_of_doubts(fit: ImageFit, record: SeriesMetadata) -> None:
     if not fit.has_face.any():
         report_doubt(
             "The surfaces of the foil show no texture, so that only the lines give the shifts and "
-            "the thickness. Depths and density are less certain, and the lines get sets of Burgers "
-            "vectors. A higher dose may show the texture, and a measured foil_thickness corrects "
+            "the thickness. Depths and density are less certain, and few lines get a Burgers "
+            "vector. A higher dose may show the texture, and a measured foil_thickness corrects "
             "the density.",
             ImageQualityWarning,
         )

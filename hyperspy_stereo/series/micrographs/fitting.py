@@ -23,6 +23,7 @@ from hyperspy_stereo.engines.multiview.notes.orienting import Orientations
 from hyperspy_stereo.engines.multiview.preparing import binning_for
 from hyperspy_stereo.engines.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.engines.multiview.recorded import ImageSet, RecordedImage
+from hyperspy_stereo.engines.multiview.specimen.survey import read_views
 from hyperspy_stereo.image.inputs.modes import checked_modes
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
@@ -37,6 +38,7 @@ from hyperspy_stereo.series.micrographs import by_contrast, by_geometry, by_over
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from hyperspy_stereo.series.micrographs.placing import Attempt, place_series
 from hyperspy_stereo.series.micrographs.record import describe_images
+from hyperspy_stereo.series.micrographs.surveying import describe_unmodelled, survey_specimen
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.typed_indices import warn_of_contradicting_names
 from hyperspy_stereo.series.request import OperatorNotes, Options
@@ -104,6 +106,8 @@ def reconstruct_images(
         attempt.directions.warn()
         record |= attempt.directions.describe()
         job = _Job(recorded, attempt, crystal, record, options, bar.begin)
+        if refine is None and not obstacle:
+            obstacle = job.find_unmodelled()
         network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
     warn_if_mispredicted(series_of(network).prediction, SeriesMetadata(network).names)
@@ -192,6 +196,17 @@ class _Job:
             raise self.attempt.outcome
         report_doubts(self.attempt.remarks.doubts)
         return self.attempt.outcome
+
+    def find_unmodelled(self) -> str:
+        """Return a clause on what the images show that the model of contrast lacks, or ""."""
+        geometry = self.attempt.outcome
+        if not (isinstance(geometry, Geometry) and geometry.lines):
+            return ""
+        placed, device = self.orientations.select(geometry.notes_of), self.options.device
+        features = read_views(geometry, device)
+        crystal_in_views = self.crystal, placed.foils, placed.crystal_to_foil
+        survey = survey_specimen(geometry, *crystal_in_views, self.record, features, device)
+        return describe_unmodelled(survey, geometry)
 
     def keep_geometry(
         self, geometry: Geometry, reason: str, registered_by: str = "lines"

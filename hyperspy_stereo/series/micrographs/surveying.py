@@ -43,6 +43,9 @@ from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 MAX_QUIET_FRACTION = 0.25  # of the traced length, that is set aside without a warning
+# From which a small area is better served by its geometry than by a fit of its contrast:
+MIN_UNMODELLED_LOOPS = 3
+MAX_UNMODELLED_FRACTION = 0.05  # of the traced length, that is set aside
 HOW_TO_SEE = (
     "plot_scans(set_aside=True) shows them. To bring lines back, use Restore in inspect(), or give "
     "keep_look_alikes=True."
@@ -89,6 +92,18 @@ def _classify_curves(view: LineView, device: str | None) -> list[np.ndarray]:
     pieces = Pieces.of_lines([evenly(curve, 1.0) for curve in view.curves])
     is_artefact = find_clutter(-view.image, pieces.paths, device)
     return list(compress(pieces.paths, is_artefact))
+
+
+def describe_unmodelled(survey: Survey, traced: Geometry) -> str:
+    """Return a clause on what a fit of contrast would take for lines; "" if that is little."""
+    if any(finding.kind == Kind.BOUNDARY for finding in survey.findings):
+        return "the area has a boundary"
+    if len(survey.rings) >= MIN_UNMODELLED_LOOPS:
+        return "the area has small loops"
+    n_kept = sum(map(len, survey.geometry.lines))
+    if n_kept < (1 - MAX_UNMODELLED_FRACTION) * sum(map(len, traced.lines)):
+        return "the area has artefacts that look like lines"
+    return ""
 
 
 def end_at_boundary(network: DislocationNetwork) -> None:

@@ -295,20 +295,23 @@ class DislocationNetwork(LineSet):
         """Return the visibility of each line under each reflection, and its Burgers vector.
 
         It needs the lines of ``reconstruct_series``. A column for each g says "strong", "visible",
-        "residual" or "invisible", whatever the vector is. A line cannot be judged if it is
-        "overlapped" by another, "not in view", in a "bend contour", in a "faint area" where no line
-        shows, or "unclear". :meth:`evidence_table` is the short form for a paper. `measured` is the
-        g·b that the contrast of that scan alone gives, and `g·b` is that of the line's vector;
-        either is NaN if it is unsure. The likeliest vector is named in `burgers` if it is probable
-        enough and contradicts no junction; else `candidates` lists the likeliest. `probability` is
-        that of `burgers`, or else of the set `vectors`, as in all tables and figures. `doubt` says
-        why a line is flagged. Once a vector was set by hand, `chosen_by` says "hand",
-        "conservation" (it follows from that) or "fit". Once a visibility was set by hand,
-        `overruled` names its column.
+        "residual" or "invisible". A line cannot be judged if it is "overlapped" by another, "not in
+        view", in a "bend contour", in a "faint area" where no line shows, or "unclear". "visible?"
+        and "invisible?" are doubted, as the other evidence favours a vector that contradicts them.
+        :meth:`evidence_table` is the short form for a paper. `measured` is the g·b that the
+        contrast of that scan alone gives, and `g·b` is that of the line's vector; either is NaN if
+        it is unsure.
 
-        `vectors` is the smallest probable set, and `class` that of :meth:`class_table`, each with a
-        probability. `basis` says whether the invisibility criterion decides, or strength and side
-        of the contrast.
+        `burgers` is the vector of a decided line. An undecided line has a `favourite`, the
+        `reason` why that is not given, and the `remedy` that would decide it; `candidates` lists
+        the likeliest signed vectors. `probability` is that of `burgers`, or else of `favourite`,
+        as in all tables and figures. `doubt` says why a line is flagged. Once a vector was set by
+        hand, `chosen_by` says "hand", "conservation" (it follows from that) or "fit". Once a
+        visibility was set by hand, `overruled` names its column.
+
+        `vectors` are those that the visibilities allow, and `class` is that of :meth:`class_table`,
+        each with its probability for a true dislocation. `basis` says whether the invisibility
+        criterion decides, or strength and side of the contrast.
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
@@ -347,10 +350,11 @@ class DislocationNetwork(LineSet):
         -------
         pandas.DataFrame
             The number of each `line`, and any `name`; its vector `burgers`, or "undecided", or
-            "none fits"; the `probability` of that vector, or else of the set `vectors`; and entries
-            such as "invisible (0)", which are the visibility of the line and the g·b of the vector.
-            An asterisk marks what was judged by eye or set by hand, † a reflection whose images
-            disagree, and ! a visibility that contradicts the vector.
+            "none fits"; the `probability` of that vector, or else of the line's `favourite`; and
+            entries such as "invisible (0)", which are the visibility of the line and the g·b of the
+            vector. An undecided line also has its `reason` and `remedy`. An asterisk marks what was
+            judged by eye or set by hand, † a reflection whose images disagree, and ? a visibility
+            that is doubted.
 
         Raises
         ------

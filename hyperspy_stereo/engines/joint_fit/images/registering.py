@@ -56,10 +56,11 @@ class Registration(NamedTuple):
 
 
 class _Search(NamedTuple):
-    """The `outcome` of a search of the texture in the images of an `area`."""
+    """The `outcome` of a search of the texture in an `area`, from a `min_thickness` in nm on."""
 
     area: Area
     outcome: TextureRegistration
+    min_thickness: float
 
     @property
     def leniency(self) -> float:
@@ -71,7 +72,9 @@ class _Search(NamedTuple):
 
     @property
     def has_texture(self) -> bool:
-        min_sigmas = MIN_FACES_SIGMAS if self.has_face.all() else MIN_LONE_FACE_SIGMAS
+        # What is left of the lines correlates at depths within the foil, and mimics a thinner one.
+        is_plausible = self.has_face.all() and self.outcome.placement.thickness > self.min_thickness
+        min_sigmas = MIN_FACES_SIGMAS if is_plausible else MIN_LONE_FACE_SIGMAS
         return bool(np.linalg.norm(self.outcome.by_face.clip(0)) > self.leniency * min_sigmas)
 
     def find_outliers(self, trusted: np.ndarray) -> np.ndarray:
@@ -166,7 +169,7 @@ def _search_texture(
     if thickness is not None:
         along_normal = thickness * start.rotations[0, 2, 2]
         limits = MIN_THICKNESS_FACTOR * along_normal, MAX_THICKNESS_FACTOR * along_normal
-    return _Search(area, register_by_texture(textures, start, max_shift, limits))
+    return _Search(area, register_by_texture(textures, start, max_shift, limits), limits[0])
 
 
 def _texture_between_lines(image: RecordedImage, detection: Detection) -> np.ndarray:
