@@ -13,7 +13,7 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-from hyperspy_stereo.geometry.lengths import Length
+from hyperspy_stereo.geometry.lengths import Length, as_length
 from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.lines.record.signs import withhold_doubted_signs
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
@@ -71,6 +71,7 @@ def reconstruct_series(
     holder_axis: float | Sequence[float] | None = None,
     pattern_rotation: float | None = None,
     microscope: DislocationNetwork | str | os.PathLike | None = None,
+    pixel_size: Length | None = None,
     mode: str | Sequence[str | None] | None = None,
     polarity: str | None = None,
     refine: bool | None = None,
@@ -154,6 +155,9 @@ def reconstruct_series(
     microscope : DislocationNetwork or path, optional
         An earlier result of the same microscope, holder and scan rotation, which had been given
         `holder_axis` or `pattern_rotation`. Both are taken from it.
+    pixel_size : length, optional
+        Of all recordings whose row of the acquisition table gives none, in nm or with its unit. It
+        replaces that of a file, with a warning if the two differ.
     mode : {"BF-STEM", "ADF-STEM", "BF-TEM", "DF-TEM", "WB-TEM"} or sequence, optional
         The imaging mode of all images, or of each. By default it comes from the files, or else
         from the contrast; ``metadata.Stereo.Series`` says which.
@@ -265,10 +269,11 @@ def reconstruct_series(
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
     if burgers is not None:
         material = restrict_families(material, burgers)
+    pixel_nm = None if pixel_size is None else as_length(pixel_size, "pixel_size", "nm")
     remarks = Remarks()
     try:
         with remarks.of(), announce("Opening the files", options.show_progressbar):
-            signals, noted = open_series(scans, notes, typed, material.hexagonal)
+            signals, noted = open_series(scans, notes, typed, material.hexagonal, pixel_nm)
         network = _reconstruct(signals, material, noted, options, remarks)
         with remarks.of():
             warn_of_assumed_vectors(material)

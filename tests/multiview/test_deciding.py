@@ -96,8 +96,9 @@ def test_the_reason_names_the_image_that_would_tell():
 
 
 def test_a_line_that_never_vanishes_may_be_two():
-    row = alike("oVVV", {}, is_depthless=True).contrast_table().iloc[0]
-    assert (row.burgers, row.favourite) == ("", "±1/2[01-1]") and "no extinction" in row.reason
+    row = alike("oVVV", {A: 0.5}).contrast_table().iloc[0]
+    assert (row.burgers, row.favourite) == ("", "±1/2[01-1]")
+    assert row.reason == "overlapped in image 1; no extinction, so it may be two lines"
 
 
 def test_an_answer_takes_effect_at_once_and_on_its_line_only():

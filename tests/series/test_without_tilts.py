@@ -217,3 +217,12 @@ def test_figures_show_the_measured_pixels_of_a_masked_area(tmp_path):
     assert (shown[-20:] > np.percentile(shown[:-30], 99)).all()
     assert loaded.series.images[0][-20:].mean() < np.percentile(shown[:-30], 90)
     np.testing.assert_array_equal(shown[:-30], loaded.series.images[0][:-30])
+
+
+@pytest.mark.slow
+def test_the_pixel_size_may_be_given_with_its_unit(network):
+    images = as_signals(draw_panels())
+    scaled = reconstruct_series(images, "Fe", g=G, mode="BF-TEM", pixel_size="0.002 µm")
+    assert scaled.units == "nm" and images[0].axes_manager[0].scale == 1
+    assert scaled.total_length == pytest.approx(2 * network.total_length, rel=0.1)
+    assert scaled.inspect(images).lines.n_lines == scaled.n_lines

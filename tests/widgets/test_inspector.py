@@ -172,6 +172,27 @@ def test_redo_repeats_what_was_undone_until_something_else_is_done(scan, lines, 
 
 
 @pytest.mark.slow
+def test_a_script_is_not_made_twice_after_a_click(scan, lines, longest, tmp_path):
+    path = tmp_path / "edits.json"
+    editor = scan.inspect(lines, path)
+    at = points_of(editor, longest)[10]
+    editor.delete(at)
+    editor = scan.inspect(lines, path)
+    assert editor.widget is not None
+    editor._try(editor.delete, points_of(editor, 0)[2])
+    editor.delete(at)
+    assert editor.lines.n_lines == lines.n_lines - 2
+
+
+def test_joining_distant_ends_says_how_much_length_is_added(editor, lines):
+    ends = np.array([points_of(editor, line)[0] for line in range(lines.n_lines)])
+    distances = np.linalg.norm(ends[:, None, :2] - ends[:, :2], axis=2)
+    first, second = np.unravel_index(distances.argmax(), distances.shape)
+    with pytest.warns(UserWarning) as heard:
+        editor.join(ends[first], ends[second])
+    assert any("that length is added" in str(each.message) for each in heard)
+
+
 def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, longest):
     whole = traces_of(editor.lines)[longest]
     editor.cut(whole.points[-15]).delete(whole.points[-5])

@@ -25,13 +25,19 @@ VACUUM, OTHER_GRAIN, FAULT = 0, 1, 2
 # A pixel is left out above these fractions. Under an inclined boundary, lines show to its very end.
 MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
 MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
-# The U-Net is unsure even of plain fringes. Few foils without a fault exceed this anywhere.
-MIN_FAULT_PROBABILITY = 0.15
+# The U-Net is unsure even of plain fringes, but a true fault reaches the second value somewhere.
+MIN_FAULT_PROBABILITY, MIN_FAULT_PEAK = 0.15, 0.5
 # Of a stored volume. The first had no number, 2 no spots, regions or calibration,
 # and 3 nothing of segments.
 CORES_FORMAT = 4
 MAX_PROJECTED_VOXELS = 2**21  # at once; each takes over a hundred bytes
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
+
+
+def find_faulted(regions: np.ndarray) -> np.ndarray:
+    """Return which pixels of the `regions` (3, ...) show the fringes of a planar fault."""
+    has_fault = regions[FAULT].max(initial=0) > MIN_FAULT_PEAK
+    return np.asarray((regions[FAULT] > MIN_FAULT_PROBABILITY) & has_fault)
 
 
 def is_usable(regions: np.ndarray) -> np.ndarray:

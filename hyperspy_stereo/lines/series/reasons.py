@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 MAX_NAMED_RECORDINGS = 2  # whose verdicts a reason quotes
-COUNTS = {2: "two", 3: "three", 4: "four"}
+COUNTS = {2: "two", 3: "three", 4: "four", 5: "five", 6: "six"}
 
 
 class Reason(NamedTuple):
@@ -101,7 +101,7 @@ def list_reasons(
             causes.insert(0, "it is judged under only one g")
         elif is_short[line]:
             causes.append("too short")
-        elif not ((visibility < 0) | (verdicts[line] == Verdict.DOUBTED_INVISIBLE)).any():
+        elif len(vectors) == 1 and not (visibility < 0).any():
             causes.append("no extinction, so it may be two lines")
         elif len(vectors) == 1:
             causes.append(f"less probable than {record.min_probability:.0%}")
@@ -128,14 +128,18 @@ def _describe_open_verdicts(
     is_same_g = (reflections[:, None] == reflections).all(axis=2)
     is_telling = (expected < 0).any(axis=0) | (len(vectors) == 0)
     is_open = is_telling & ~(is_same_g @ is_judged) & reflections.any(axis=1)
-    is_open &= ~np.tril(is_same_g, -1).any(axis=1)  # the first image stands for its g
-    images = [*np.flatnonzero(np.isin(verdicts, DOUBTED)), *np.flatnonzero(is_open)]
-    phrases = []
-    for image in list(dict.fromkeys(images))[:MAX_NAMED_RECORDINGS]:
-        verdict = Verdict(verdicts[image])
-        words = f"doubtfully {verdict.label.rstrip('?')}" if verdict in DOUBTED else verdict.label
-        phrases.append(f"{words} in {name_recording(network, image)}")
-    return phrases
+    # As in the table, the plainest verdict of an image that contains the line stands for its g.
+    ranked = np.lexsort([verdicts, verdicts == Verdict.OUTSIDE, ~np.isin(verdicts, DOUBTED)])
+    is_open |= np.isin(verdicts, DOUBTED)
+    of_each_g: dict[int, int] = {}
+    for image in ranked[is_open[ranked]].tolist():
+        of_each_g.setdefault(int(is_same_g[image].argmax()), image)
+
+    names = defaultdict(list)
+    for image in list(of_each_g.values())[:MAX_NAMED_RECORDINGS]:
+        words = "doubted" if verdicts[image] in DOUBTED else Verdict(verdicts[image]).label
+        names[words].append(name_recording(network, image))
+    return [f"{words} in {' and '.join(images)}" for words, images in names.items()]
 
 
 def _find_disputed_g(network: LineSet, vectors: np.ndarray, visibility: np.ndarray) -> int | None:

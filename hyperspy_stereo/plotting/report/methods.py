@@ -379,7 +379,7 @@ def _refinement(stereo: dict[str, Any], series: SeriesMetadata) -> list[str]:
 
 def _density(network: Any) -> list[str]:
     """Return sentences on how the lines of scans have given their densities."""
-    if not density.has_measured_volume(network):
+    if not density.has_measured_volume(network) or density.explain_withheld_density(network):
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
     faces = (

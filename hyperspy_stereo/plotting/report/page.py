@@ -49,6 +49,8 @@ CRYSTAL_COLUMNS = (
     *("burgers", "abs_g_dot_b", "g_dot_b", "g_dot_b_probability", "support", "refuted"),
     *("character", "direction", "plane", "plane_error", "loop", "next_g", "candidates"),
 )
+OF_UNDECIDED = "vectors", "class", "reason", "remedy"  # columns of the evidence
+OF_FAVOURITES = "The probability is that of the favourite. The visibilities allow the vectors."
 
 
 def write_report(result: Any, path: str | Path) -> Path:
@@ -155,9 +157,14 @@ def _series_evidence(network: Any) -> dict[str, str]:
     """Return the sections that support the vectors and the depths of a series."""
     footnotes = "; ".join(f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items())
     note = f"The contrast of each line, with the g·b of its vector in brackets; {footnotes}."
-    table = table_html(network.evidence_table("all", answers=True), network.units, note)
+    evidence = network.evidence_table("all", answers=True)
+    contrast = evidence.drop(columns=list(OF_UNDECIDED), errors="ignore")
+    undecided = evidence[evidence.reason != ""] if "reason" in evidence else evidence[:0]
+    undecided = undecided.filter(["line", "name", "favourite", "probability", *OF_UNDECIDED])
     return {
-        "Contrast under each reflection": evidence_html(network) + table,
+        "Contrast under each reflection": evidence_html(network)
+        + table_html(contrast, network.units, note),
+        "Undecided lines": table_html(undecided, network.units, OF_FAVOURITES),
         "Cross-validation": prediction_html(network),
         "Check by tilting": agreement_html(network),
         f"Match with each {recording_noun(network)}": series_matches_html(network),

@@ -33,7 +33,7 @@ FIGURE_INCH, CHART_INCH = (8.6, 4.3), (4.6, 4.0)
 PREDICTED, FLAT = OKABE_ITO["orange"], OKABE_ITO["sky"]
 BAR_WIDTH = 0.38  # of the distance between two images
 HEADROOM = 1.25  # of the chart above its highest whisker, for the legend
-MAX_LABELS = 10  # of images under the chart
+MAX_LABELS, MAX_ROOMY_LABELS = 10, 6  # of images under the chart
 
 
 def plot_prediction(
@@ -117,7 +117,8 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str], numbers: lis
         ax.text(index, 0, " too few lines", rotation=90, ha="center", va="bottom", color="0.45")
     labels = [f"{number}\n{plane_text(label)}" for number, label in zip(numbers, g, strict=True)]
     stride = -(-len(g) // MAX_LABELS)
-    ax.set_xticks(range(0, len(g), stride), labels[::stride])
+    size = "medium" if len(g) <= MAX_ROOMY_LABELS else "x-small"
+    ax.set_xticks(range(0, len(g), stride), labels[::stride], fontsize=size)
     ax.set(xlim=(-0.6, len(g) - 0.4), ylim=(0, HEADROOM * highest or 1))
     ax.set(xlabel="left-out image and its $\\mathbf{g}$", ylabel="distance of the seen lines (nm)")
     verdict = VERDICTS[prediction.passed]

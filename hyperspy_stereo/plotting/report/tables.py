@@ -41,7 +41,8 @@ def table_html(table: Any, units: str, note: str = "") -> str:
     shown = table.head(MAX_ROWS).rename(
         columns=lambda name: HEADS.get(name, name.replace("_", " "))
     )
-    html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
+    classes = "prose" if "reason" in table and "remedy" in table else None
+    html = shown.to_html(index=False, na_rep="", float_format=_number, border=0, classes=classes)
     html = html.replace("%, ", "%<br>")  # each candidate vector on a row of its own
     html = Markup(bar_indices_in_html(html))  # pandas has escaped the cells
     is_long = len(table) > MAX_UNSCROLLED_ROWS

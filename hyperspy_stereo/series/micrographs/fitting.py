@@ -49,8 +49,8 @@ MAX_REFINED_AREA_NM2 = 560.0**2
 MAX_REFINED_PX = 140_000  # binned pixels of all images together
 MAX_REFINED_IMAGES = 12
 ASK_FOR_PIXEL_SIZE = (
-    "foil_thickness was given, but a density also needs the pixel size. Give it by the column "
-    """'pixel size', or by s.axes_manager.signal_axes.set(scale=..., units="nm")."""
+    "foil_thickness was given, but a density also needs the pixel size. Give pixel_size, or the "
+    "column 'pixel size'."
 )
 
 

@@ -283,7 +283,9 @@ class CorrectionPanel(LastingPanel):
 
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
-        self._outcome, self._taken_up, self._last_click = "", [], (None, 0.0)
+        self._outcome, self._last_click = "", (None, 0.0)
+        # A click is always meant anew, but a script that runs after it must still be recognised.
+        taken_up, self._taken_up = self._taken_up, []
         try:
             with self._in_use, collect_doubts() as caught:
                 correct(*positions)
@@ -297,6 +299,8 @@ class CorrectionPanel(LastingPanel):
             if len(doubts) > 1:
                 doubts.insert(0, f"<b>{len(doubts)} warnings:</b>")
             self._status.value = " ".join([*doubts, escape(self._describe_state())])
+        finally:
+            self._taken_up = [edit for edit in taken_up if edit.positions and edit in self._edits]
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:
         """Return the buttons for undo and redo; their width is in px."""

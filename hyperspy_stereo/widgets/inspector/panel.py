@@ -262,6 +262,7 @@ class Panel:
             self.controls.has_lines.value = previous.controls.has_lines.value
         if number is not None and number != self._marked:
             self.image.bring_into_view(number)
+            self.status.value = self._hints[self._chosen_tool]  # it may be about the last line
         self._clicks.clear()
         self._show_set_aside()
         self.table.mark(number)

@@ -11,7 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.crystallography.structure.doubtful import OF_LINE, find_doubtful_lines
-from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of, titles_of
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import image_number
@@ -185,9 +185,9 @@ class SeriesBar:
         line = next(line for line in self._doubts if labels[line] not in self._visited)
         self._visited.add(labels[line])
         points = np.flatnonzero(lines.line_index == line)
-        doubt = self._doubts[line]
+        doubt, title = self._doubts[line], titles_of(lines)[line]
         advice = ADVICE_ON_LINE if doubt.startswith(OF_LINE) else ADVICE_ON_VECTOR
-        self._on_place(points[len(points) // 2], f"Line {labels[line]}: {doubt}. {advice}")
+        self._on_place(points[len(points) // 2], f"Line {title}: {doubt}. {advice}")
 
     def _go_to_next_place(self, _: Any) -> None:
         lines = self._inspector.lines

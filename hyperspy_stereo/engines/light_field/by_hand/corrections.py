@@ -53,6 +53,7 @@ MIN_DRAWN_PX = 3.0
 DRAG_RADIUS_PX, DRAG_SLOPE = 12.0, 0.7
 MIN_PROBABILITY = 0.5  # that there is a core, and that its depth is right: less warns
 MAX_JOINED_SLOPE = 3.0  # of the step between two ends, beyond their errors
+MAX_SILENT_GAP_PX = 40.0  # between two ends that are joined
 MAX_UNFITTED_PX = 10.0  # as across the gap at a junction
 
 
@@ -140,6 +141,10 @@ def _join_ends(
         following, gap = following[1:], following[:0]
     else:
         gap = connection(cores, leading, following, _other_points(traces, number, other))
+    if gap_px > MAX_SILENT_GAP_PX:
+        length = f"{gap_px * network.pixel_size:.3g} {network.units}"
+        _warn(network, number, f"The two ends are {length} apart, and that length is added.")
+        _warn_if_doubtful(network, number, cores, gap)
     joined = Trace.joined(leading, gap, following[:1] if other == number else following)
     traces_after = {other: None} | {number: joined if is_last else joined[::-1]}
     return Change(traces_after, joined_at=joined.points[len(leading) + len(gap) // 2])

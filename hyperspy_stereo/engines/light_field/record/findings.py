@@ -8,13 +8,12 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.engines.light_field.cores import (
-    FAULT,
     MAX_VACUUM,
-    MIN_FAULT_PROBABILITY,
     MIN_VACUUM_FRACTION,
     OTHER_GRAIN,
     VACUUM,
     CoreVolume,
+    find_faulted,
 )
 from hyperspy_stereo.engines.light_field.loops import count_inclusions
 
@@ -32,7 +31,7 @@ def findings_of(cores: CoreVolume, bending: float) -> dict[str, Any]:
         is_in_region = [
             regions[VACUUM] > MAX_VACUUM,
             regions[OTHER_GRAIN] > 0.5,
-            regions[FAULT] > MIN_FAULT_PROBABILITY,
+            find_faulted(regions),
         ]
         fractions = zip(MIN_FRACTIONS, np.mean(is_in_region, axis=1).tolist(), strict=True)
         findings |= {name: value for name, value in fractions if value >= MIN_FRACTIONS[name]}

@@ -8,11 +8,10 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.engines.light_field.cores import (
-    FAULT,
-    MIN_FAULT_PROBABILITY,
     OTHER_GRAIN,
     VACUUM,
     CoreVolume,
+    find_faulted,
     is_usable,
 )
 from hyperspy_stereo.engines.light_field.record.findings import findings_of, warnings_for
@@ -121,7 +120,7 @@ def _describe_field(network: LineSet, cores: CoreVolume, angle: float) -> None:
     is_left_out, is_vacuum = ~is_usable(regions), regions[VACUUM] > regions[OTHER_GRAIN]
     thickness[is_left_out] = np.nan
     left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
-    is_faulted = regions[FAULT] > MIN_FAULT_PROBABILITY
+    is_faulted = find_faulted(regions)
     network.field_map = FieldMap(*left_out, is_faulted, thickness.astype(np.float32))
     network.foil_fraction = cores.searched_fraction
 

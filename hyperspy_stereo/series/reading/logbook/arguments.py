@@ -41,7 +41,11 @@ from hyperspy_stereo.series.request import OperatorNotes
 
 
 def open_series(
-    sources: Any, notes: Any, given: OperatorNotes, hexagonal: bool = False
+    sources: Any,
+    notes: Any,
+    given: OperatorNotes,
+    hexagonal: bool = False,
+    pixel_nm: float | None = None,
 ) -> tuple[list[Any], OperatorNotes]:
     """Return the signals of ``reconstruct_series``, and its arguments completed by the notes."""
     sources, rows = _pair_with_rows(sources, notes)
@@ -53,6 +57,8 @@ def open_series(
         replace(row, mode=(row.mode or mode) if is_for_all else (mode or row.mode))
         for row, mode in zip(rows, modes, strict=True)
     ]
+    warn_of_unused_option("pixel_size", pixel_nm, "pixel size", [row.pixel for row in rows])
+    rows = [replace(row, pixel=row.pixel or pixel_nm) for row in rows]
     signals = [open_row(source, row) for source, row in zip(sources, rows, strict=True)]
     from_table = {
         name: values
