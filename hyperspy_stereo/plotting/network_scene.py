@@ -22,7 +22,7 @@ from hyperspy_stereo.geometry.affine import (
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.grey_levels import stretch
 from hyperspy_stereo.lines.density import has_fitted_faces
-from hyperspy_stereo.lines.record.labels import names_of, titles_of
+from hyperspy_stereo.lines.record.labels import labels_of, names_of, titles_of
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
@@ -335,7 +335,7 @@ def network_scene(
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
     scene = Scene(
         foil=foil,
-        lines=replace(tubes, line_labels=tuple(titles)),
+        lines=replace(tubes, line_labels=tuple(titles), line_numbers=tuple(labels_of(network))),
         bars=bars,
         labels=labels,
         pictures=pictures,

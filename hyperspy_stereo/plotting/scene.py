@@ -237,8 +237,14 @@ class Lines:
     sigma: np.ndarray | None = None
     # Whether each line shows its number.
     is_numbered: bool = False
-    # The number that each line shows; by default its index.
+    # The number or name that each line shows; by default its index.
     line_labels: tuple[str, ...] = ()
+    # The number by which the user knows each line; by default its index.
+    line_numbers: tuple[int, ...] = ()
+
+    def list_numbers(self) -> list[int]:
+        """Return the number of each line."""
+        return list(self.line_numbers or range(self.line_index.max(initial=-1) + 1))
 
 
 @dataclass(frozen=True)

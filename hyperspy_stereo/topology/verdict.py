@@ -182,7 +182,11 @@ def _describe_unmatched(coverage: Coverage, units: str) -> str:
 def _describe_breaks(coverage: Coverage) -> str:
     if len(coverage.breaks) == 0:
         return "nowhere"
-    text = f"at {_count(len(coverage.breaks), 'place')}"
+    # A gap at a junction parts several lines.
+    n_breaks, n_places = len(coverage.breaks), len(np.unique(coverage.breaks))
+    text = f"at {_count(n_places, 'place')}"
+    if n_breaks > n_places:
+        text = f"{text}, {n_breaks} times"
     n_loops = coverage.n_open_loops
     return f"{text}, of which {n_loops} in loops" if n_loops else text
 

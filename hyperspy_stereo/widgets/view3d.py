@@ -41,12 +41,18 @@ DIRECTIONS = {
 }
 
 
-def line_fractions(lines: Lines, line: int) -> tuple[np.ndarray, np.ndarray]:
-    """Indices of the points of a line, and how far along it each lies, from 0 to 1."""
-    indices = np.flatnonzero(lines.line_index == line)
-    if len(indices) == 0:
-        n_lines = int(lines.line_index.max(initial=-1)) + 1
-        raise ValueError(f"There are {n_lines} lines, numbered from 0; {line!r} was given.")
+def line_fractions(lines: Lines, number: int) -> tuple[np.ndarray, np.ndarray]:
+    """Indices of the points of a numbered line, and how far along it each lies, from 0 to 1."""
+    numbers = lines.list_numbers()
+    if number not in numbers:
+        is_deleted = number in range(max(numbers))
+        raise ValueError(
+            f"Line {number} was deleted, or joined to another."
+            if is_deleted
+            else f"There are {len(numbers)} lines, numbered from {min(numbers)} to "
+            f"{max(numbers)}; {number!r} was given."
+        )
+    indices = np.flatnonzero(lines.line_index == numbers.index(number))
     points = lines.points[indices]
     along = arc_length(points)
     return indices, along / (along[-1] or 1.0)
@@ -136,7 +142,8 @@ class View3D(LastingPanel):
         Parameters
         ----------
         start, end : (int, float)
-            Number of a line, and how far along it, from 0 (its start) to 1 (its end).
+            The number that is printed on a line, and how far along it, from 0 (its start) to 1
+            (its end).
 
         Returns
         -------
@@ -350,9 +357,10 @@ class View3D(LastingPanel):
         """A button, and what it opens: sliders for two points on lines, and the measurement."""
         toggle = widgets.ToggleButton(description="Measure", icon="arrows-h", layout=rigid(120))
         result = widgets.HTML(layout={"flex": "0 0 auto"})
-        ends, last = [], int(lines.line_index[-1])
+        ends, numbers = [], lines.list_numbers()
         for name, start in (("A: line", 0.0), ("B: line", 1.0)):
-            line = widgets.BoundedIntText(max=last, description=name, layout={"width": "150px"})
+            line = widgets.Dropdown(options=sorted(numbers), description=name)
+            line.layout.width = "150px"
             along = widgets.FloatSlider(start, max=1, step=0.005, description="along it")
             along.readout, along.layout.width = False, "280px"
             ends.append((line, along))
@@ -380,7 +388,7 @@ class View3D(LastingPanel):
 
         def clicked(point: int) -> None:
             line, along = next(alternating)
-            line.value = int(lines.line_index[point])
+            line.value = numbers[lines.line_index[point]]
             indices, fractions = line_fractions(lines, line.value)
             along.value = fractions[point - indices[0]]
 

@@ -119,6 +119,12 @@ def test_an_open_loop_is_cut_though_it_is_one_piece():
     assert "1 in loops" in repr(score)
 
 
+def test_a_gap_at_a_junction_is_one_place():
+    arms = [np.linspace((0, 0, 0), end, 101) for end in ((100, 0, 0), (-60, 80, 0), (-60, -80, 0))]
+    score = network_of([arm[8:] for arm in arms]).topology_score(arms)
+    assert "cut: at 1 place, 2 times" in repr(score)
+
+
 def test_lines_that_pass_each_other_closely_are_neither_cut_nor_joined():
     lines = [np.linspace((0, -y, 0), (200, y, 40), 201) for y in (-20, 0, 20)]
     noisy = [line + np.random.default_rng(k).normal(0, 0.3, 3) for k, line in enumerate(lines)]

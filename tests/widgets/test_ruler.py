@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
+from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.plotting.renderers.ipyvolume_view import clicked_point
 from hyperspy_stereo.plotting.scene import from_y_up
 from hyperspy_stereo.widgets.view3d import line_fractions
@@ -22,6 +23,20 @@ def test_positions_are_fractions_of_the_length(network):
         view.measure((3, 0.5), (0, 0.5))
     with pytest.raises(ValueError, match="from 0 to 1"):
         view.measure((0, 0.5), (0, 1.5))
+
+
+def test_lines_are_measured_by_their_printed_numbers(network, control):
+    set_labels(network, [0, 2, 5])
+    view = network.plot()
+    whole = view.measure((2, 0.0), (2, 1.0))
+    np.testing.assert_array_equal([whole.start, whole.end], network.points[[40, 79]])
+    with pytest.raises(ValueError, match="Line 1 was deleted"):
+        view.measure((1, 0.0), (2, 1.0))
+
+    control(view.widget, "Measure").value = True
+    sliders, _ = view.widget.children[-1].children
+    control(sliders, "A: line").value = 5
+    np.testing.assert_array_equal(view.measurement.start, network.points[80])
 
 
 def test_the_fraction_of_a_point_leads_back_to_it(network):

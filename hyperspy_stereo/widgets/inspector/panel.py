@@ -383,6 +383,7 @@ class Panel:
             scalars={"depth": marked},
             sigma=None,
             line_labels=tuple(titles_of(network)),
+            line_numbers=tuple(labels_of(network)),
         )
         show = self.view._show_lines if is_reshaped else self.view._recolour_lines
         show(tubes)
