@@ -25,6 +25,7 @@ SUBJECTS = {
         "tilted-pairs",
         "junctions",
         "network-score",
+        "mask-score",
         "noisy-pairs",
         "calibrate-matcher",
     ],

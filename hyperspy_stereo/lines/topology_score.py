@@ -1,4 +1,4 @@
-"""The topology of a network in the frame of its scan, beside that of a reference."""
+"""The topology of a network or of the centre lines of a mask, beside that of a reference."""
 
 from __future__ import annotations
 
@@ -9,9 +9,13 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.points import as_points
+from hyperspy_stereo.lines.detection.scale import choose_mask_scale
 from hyperspy_stereo.lines.line_set import LineSet
+from hyperspy_stereo.lines.matches import is_ring
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+from hyperspy_stereo.lines.tracing import trace_centre_lines
+from hyperspy_stereo.neural.tiles import binned_maximum
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
@@ -52,6 +56,17 @@ def score_topology(
 def build_graph(network: LineSet) -> LineGraph:
     """Return the lines of a network as the scan stands, connected where they touch."""
     return LineGraph.of_lines(_lines_in(network, network.units), CONTACT_PX * network.pixel_size)
+
+
+def build_mask_graph(mask: np.ndarray, pixel_size: float) -> LineGraph:
+    """Return the centre lines of a mask (H, W) at z = 0, connected at their junctions."""
+    binning = max(int(1 / choose_mask_scale(mask)), 1)  # wide lines have ragged skeletons
+    lines = []
+    for line in trace_centre_lines(binned_maximum(mask, binning)):
+        closed = np.vstack([line, line[:1]]) if is_ring(line) else line
+        positions = pixel_size * (binning * (closed + 0.5) - 0.5)
+        lines.append(np.pad(positions, ((0, 0), (0, 1))))
+    return LineGraph.of_lines(lines, CONTACT_PX * pixel_size)
 
 
 def check_tolerance(tolerance: tuple[Length, Length] | None, units: object) -> Tolerance | None:

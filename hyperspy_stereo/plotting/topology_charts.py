@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import matplotlib.pyplot as plt
@@ -13,7 +14,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.image.grey_levels import stretch
-from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey
+from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, show_image
 from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, PaperFigure, chart_axes, literal
 from hyperspy_stereo.topology.verdict import Source, list_differences, name_kinds
 
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
 TINTS = {"found": OKABE_ITO["black"], "missed": OKABE_ITO["sky"], "false": OKABE_ITO["vermilion"]}
 CLASS_STYLES = {"piece": ("o", "blue"), "loop": ("s", "vermilion"), "branch": ("^", "green")}
 BREAK_STYLES = {"cut": ("X", "blue"), "joined": ("o", "orange")}
+FIGURE_INCH, MIN_PANEL_INCH, TITLE_INCH = 6.0, 2.6, 0.45
+MAX_COLUMNS = 3
+PALE_IMAGE = 0.45  # grey level of the darkest pixel, on which black lines still show
 
 
 def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = None) -> Axes:
@@ -62,7 +66,7 @@ def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = Non
 
 
 def plot_topology_score(score: TopologyScore) -> Figure:
-    """Draw a score as a table of pictures, one column for each condition; the best is green.
+    """Draw the distances as a table of pictures, a column for each condition; the least is green.
 
     Rows: the images (if any), the segmentations over the truth, the relative distances of each
     filtration in H0 and H1, and the final score with its interval.
@@ -81,7 +85,7 @@ def plot_topology_score(score: TopologyScore) -> Figure:
     if score.masks[0].ndim != 2:
         raise ValueError("volumes cannot be drawn as images; use to_dataframe() or matrix.")
     count, images, green = len(score), score.images, OKABE_ITO["green"]
-    best = int(score.ranking[0]) if count > 1 else -1
+    best = int(score.scores.final.argmin()) if count > 1 else -1
     heights = [*([] if images is None else [1.5]), 1.5, 2.7, 2.7, 1.7]
     size = (max(1.6 * count + 1.6, 5.0), sum(heights) + 0.9)
     figure = plt.figure(figsize=size, layout="constrained", FigureClass=PaperFigure)
@@ -119,7 +123,7 @@ def plot_topology_score(score: TopologyScore) -> Figure:
         errors = np.abs(score.interval[known] - final[known, None]).T
         ax.errorbar(known, final[known], yerr=errors, fmt="none", ecolor="black", capsize=3)
     ax.set_xticks(range(count), [literal(label) for label in score.labels])
-    ax.set(xlim=(-0.5, count - 0.5), ylabel="score (0 is the truth)")
+    ax.set(xlim=(-0.5, count - 0.5), ylabel="distance (0 is the truth)")
     ax.spines[["top", "right"]].set_visible(False)
     patches = [Patch(color=colour, label=f"{name} lines") for name, colour in TINTS.items()]
     figure.legend(handles=patches, loc="outside lower center", ncols=len(patches), frameon=False)
@@ -147,23 +151,8 @@ def plot_differences(
     agreement: Agreement, source: Source, title: str, units: str, ax: Axes | None = None
 ) -> Axes:
     """Draw two networks along the beam, with what is lost, added, cut and falsely joined."""
-    ax, names = chart_axes(ax, 2 * COLUMN_INCH, 1.4 * COLUMN_INCH), name_kinds(source)
-    parts = (
-        (agreement.lines, True, "in both", TINTS["found"]),
-        (agreement.reference, False, names["lost"], TINTS["missed"]),
-        (agreement.lines, False, names["added"], TINTS["false"]),
-    )
-    for (samples, is_matched, *_), are_matched, label, colour in parts:
-        edges = samples.edges[is_matched[samples.edges].all(axis=1) == are_matched]
-        steps = agreement.tolerance.lateral * samples.points[edges, :2]
-        lines = LineCollection(list(steps), colors=colour, label=label, lw=1.6, capstyle="round")
-        ax.add_collection(lines)
-    differences = list_differences(agreement)
-    for kind, (marker, colour) in BREAK_STYLES.items():
-        rows = differences[differences.kind == kind]
-        ax.plot(
-            rows.x, rows.y, marker, color=OKABE_ITO[colour], mec="white", ms=9, label=names[kind]
-        )
+    ax = chart_axes(ax, 2 * COLUMN_INCH, 1.4 * COLUMN_INCH, layout="compressed")
+    _draw_differences(ax, agreement, source)
     ax.autoscale_view()
     ax.yaxis.set_inverted(True)
     units = literal(units)
@@ -171,6 +160,58 @@ def plot_differences(
     ax.set_title(title, fontsize="medium")
     ax.legend(loc="upper left", bbox_to_anchor=(1.01, 1), frameon=False, fontsize="small")
     return ax
+
+
+def _draw_differences(
+    ax: Axes, agreement: Agreement, source: Source, pixel_size: float = 1.0, width: float = 1.6
+) -> None:
+    """Draw labelled lines of a `width` in pt and their breaks, in units of `pixel_size`."""
+    names = name_kinds(source)
+    parts = (
+        (agreement.lines, True, "in both", TINTS["found"]),
+        (agreement.reference, False, names["lost"], TINTS["missed"]),
+        (agreement.lines, False, names["added"], TINTS["false"]),
+    )
+    for (samples, is_matched, *_), are_matched, label, colour in parts:
+        edges = samples.edges[is_matched[samples.edges].all(axis=1) == are_matched]
+        steps = agreement.tolerance.lateral / pixel_size * samples.points[edges, :2]
+        lines = LineCollection(list(steps), colors=colour, label=label, lw=width, capstyle="round")
+        ax.add_collection(lines)
+    differences = list_differences(agreement)
+    for kind, (marker, colour) in BREAK_STYLES.items():
+        x, y = differences.loc[differences.kind == kind, ["x", "y"]].to_numpy().T / pixel_size
+        ax.plot(x, y, marker, c=OKABE_ITO[colour], mec="white", ms=5.5 * width, label=names[kind])
+
+
+def plot_mask_differences(score: TopologyScore, agreements: Sequence[Agreement]) -> Figure:
+    """See `TopologyScore.plot`."""
+    count, shape = len(score), score.masks[0].shape
+    n_columns = min(count, MAX_COLUMNS)
+    n_rows = -(-count // n_columns)
+    panel_width = max(FIGURE_INCH / n_columns, MIN_PANEL_INCH)
+    panel_height = panel_width * min(shape[0] / shape[1], 1.2) + TITLE_INCH
+    size = n_columns * panel_width, n_rows * panel_height + TITLE_INCH
+    figure = plt.figure(figsize=size, layout="constrained", FigureClass=PaperFigure)
+    for number, agreement in enumerate(agreements):
+        ax = figure.add_subplot(n_rows, n_columns, number + 1)
+        if score.images is None:
+            show_image(ax, np.ones(shape), pale=1.0)
+        else:
+            show_image(ax, score.images[number], pale=PALE_IMAGE)
+        ax.set_autoscale_on(False)
+        _draw_differences(ax, agreement, Source.MASK, score.pixel_size, 1.3 if count == 1 else 1.0)
+        title = f"similarity {score[number].similarity:.2f}, by chance {score[number].chance:.2f}"
+        if count > 1:
+            title = f"{literal(score.labels[number])}\n{title}"
+        is_best = count > 1 and number == score.ranking[0]
+        colour, weight = (OKABE_ITO["green"], "bold") if is_best else ("black", "normal")
+        ax.set_title(title, color=colour, fontweight=weight, fontsize="small")
+    scale_bar(ax, shape, score.pixel_size, score.units)
+    handles, _ = ax.get_legend_handles_labels()
+    figure.legend(
+        handles=handles, loc="outside lower center", ncols=5, frameon=False, fontsize="small"
+    )
+    return figure
 
 
 def plot_ranking(table: pd.DataFrame, ax: Axes | None = None) -> Axes:

@@ -488,14 +488,14 @@ class DislocationMap(ViewStack):
 
     def topology_score(
         self,
-        ground_truth: np.ndarray | None = None,
+        ground_truth: np.ndarray | BaseSignal | str | Path | None = None,
         weights: ScoreWeights | None = None,
         settings: ScoreSettings | None = None,
         *,
-        tolerance: tuple[float, float] | None = None,
+        tolerance: Any = None,
         show_progressbar: bool | None = None,
     ) -> TopologyScore | NetworkTopology | ConditionRanking:
-        """Say how well the lines reproduce, or how far they are from the masks of a truth.
+        """Say how well the lines reproduce, or how well they agree with the masks of a truth.
 
         Without a truth, the lines are detected and reconstructed again in two halves of the
         recording, as by :meth:`StereoPair.topology_score
@@ -504,22 +504,23 @@ class DislocationMap(ViewStack):
 
         Parameters
         ----------
-        ground_truth : array_like or signal of shape (H, W) or (V, H, W), optional
-            True, or 1, on lines: one mask for all views (a stack of imaging conditions, with the
-            condition along the navigation axis), or one for each (a pair).
-        weights : ScoreWeights, optional
-            By default those shipped; :func:`hyperspy_stereo.topology.weights.fit_weights` makes
-            others.
-        settings : ScoreSettings, optional
-            Tolerance, and how the confidence interval is made.
-        tolerance, show_progressbar : optional
+        ground_truth : array_like, signal or file, of shape (H, W) or (V, H, W), optional
+            An image of two values or colours, of which the rarer one is the lines. One mask serves
+            all views (a stack of imaging conditions), or each view has its own (a pair).
+        weights, settings : ScoreWeights and ScoreSettings, optional
+            For the distance `final`; :func:`hyperspy_stereo.topology.weights.fit_weights` makes
+            other weights than the shipped ones.
+        tolerance : length, or (length, length) without a truth, optional
+            Distance within which two lines are the same. By default 3 px, and more for lines that
+            are over 5 px wide. Without a truth, as for a pair.
+        show_progressbar : bool, optional
             Without a truth, as for a pair.
 
         Returns
         -------
         TopologyScore
-            With a truth. Lower is closer; the truth itself scores 0. The mask is that of
-            :meth:`mask`, at the threshold in the metadata.
+            With a truth: `similarity`, `chance` and `differences` of the centre lines of
+            :meth:`mask`, as for a network.
         NetworkTopology, or ConditionRanking for several images without incidences
             Without a truth.
 
@@ -530,7 +531,7 @@ class DislocationMap(ViewStack):
 
         Notes
         -----
-        Against a truth, the score is a weighted sum of distances of persistence diagrams;
+        Against a truth, `final` is a weighted sum of distances of persistence diagrams;
         :func:`hyperspy_stereo.topology.score.score_masks` describes it.
 
         Examples
@@ -539,8 +540,8 @@ class DislocationMap(ViewStack):
         >>> from hyperspy_stereo import DislocationMap
         >>> truth = np.zeros((64, 64))
         >>> truth[30:33, 4:60] = 1
-        >>> DislocationMap(truth).topology_score(truth).final
-        0.0
+        >>> DislocationMap(truth).topology_score(truth).similarity
+        1.0
         """
         from hyperspy_stereo.signals.steps.scoring.masks import score_against_masks
         from hyperspy_stereo.signals.steps.scoring.reproducing import score_map
@@ -553,11 +554,7 @@ class DislocationMap(ViewStack):
                     "weights and settings go with a ground_truth: give one, or neither."
                 )
             return score_map(self, tolerance, show_progressbar)
-        if tolerance is not None:
-            raise TypeError(
-                "With a ground_truth, give settings=ScoreSettings(tolerance=...) in px."
-            )
-        return score_against_masks(self, ground_truth, weights, settings)
+        return score_against_masks(self, ground_truth, weights, settings, tolerance)
 
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines on top; returns the axes.

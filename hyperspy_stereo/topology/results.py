@@ -38,10 +38,11 @@ ALL_IN_DOUBT = "The depths of all conditions are in doubt, so that none is best.
 
 
 class TopologyScore:
-    """How far segmentations are from the truth.
+    """How well segmentations agree with the truth.
 
-    Made by ``DislocationMap.topology_score(ground_truth)``. Lower is closer: the truth itself
-    scores 0, a mask as far from it as the strongest simulated degradations about 1.
+    Made by ``DislocationMap.topology_score(ground_truth)``. The centre lines of each mask are
+    scored as a network is: `similarity` is 1 for the truth itself, and about `chance` for unrelated
+    lines. ``score[1]`` is the :class:`NetworkTopology` of the second condition.
 
     Parameters
     ----------
@@ -57,6 +58,9 @@ class TopologyScore:
         Whether there is one mask and not a stack, so that :attr:`final` is one number.
     pixel_size, units : float, str
         Calibration of the images.
+    centre_lines : sequence of V NetworkTopology, optional
+        The scores of the centre lines. Masks without them, such as volumes, have no `similarity`,
+        and are ranked by :attr:`final`.
 
     Raises
     ------
@@ -83,6 +87,7 @@ class TopologyScore:
         single: bool = False,
         pixel_size: float = 1.0,
         units: str = "px",
+        centre_lines: Sequence[NetworkTopology] | None = None,
     ) -> None:
         count = len(scores.final)
         names = [str(n) for n in (range(count) if labels is None else labels)]
@@ -97,15 +102,46 @@ class TopologyScore:
         self.pixel_size = float(pixel_size)
         self.units = str(units)
         self._single = bool(single)
+        if centre_lines is None:
+            centre_lines = [NetworkTopology(LineGraph.of_lines([], 0), None, units)] * count
+        self._centre_lines = list(centre_lines)
+
+    def _one_or_all(self, values: ArrayLike) -> float | np.ndarray:
+        array = np.array(values, float)
+        return float(array[0]) if self._single else array
+
+    @property
+    def similarity(self) -> float | np.ndarray:
+        """F1 of the centre lines, lowered for each cut and false join; (V,) for a stack."""
+        return self._one_or_all([score.similarity for score in self._centre_lines])
+
+    @property
+    def chance(self) -> float | np.ndarray:
+        """The similarity of the same lines once they are flipped; (V,) for a stack."""
+        return self._one_or_all([score.chance for score in self._centre_lines])
+
+    @property
+    def differences(self) -> pd.DataFrame:
+        """A row for each place that is "lost", "cut", "joined" or "added", with x, y and length.
+
+        For a stack, the first column is the label of the `condition`.
+        """
+        import pandas as pd
+
+        tables = [score.differences.drop(columns="z") for score in self._centre_lines]
+        if self._single:
+            return tables[0]
+        table = pd.concat(tables, keys=self.labels, names=["condition", None])
+        return table.reset_index("condition").reset_index(drop=True)
 
     @property
     def final(self) -> float | np.ndarray:
-        """The score: one number for a single map, else (V,), one for each condition."""
-        return float(self.scores.final[0]) if self._single else self.scores.final.copy()
+        """The weighted distance of the persistence diagrams, 0 for the truth; (V,) for a stack."""
+        return self._one_or_all(self.scores.final)
 
     @property
     def interval(self) -> np.ndarray:
-        """(V, 2) ends of the confidence interval of each score; NaN with one sub-image only."""
+        """(V, 2) ends of the confidence interval of `final`; NaN with one sub-image only."""
         return np.column_stack([self.scores.low, self.scores.high])
 
     @property
@@ -125,8 +161,9 @@ class TopologyScore:
 
     @property
     def ranking(self) -> np.ndarray:
-        """(V,) numbers of the conditions, the best one first; equal ones keep their order."""
-        return np.argsort(self.scores.final, kind="stable")
+        """(V,) numbers of the conditions by falling `similarity`; equal ones by `final`."""
+        similarity = np.nan_to_num(np.atleast_1d(self.similarity))
+        return np.lexsort([self.scores.final, -similarity])
 
     @property
     def best(self) -> str:
@@ -139,12 +176,12 @@ class TopologyScore:
         Returns
         -------
         pandas.DataFrame
-            Index: the labels. Columns: score, its interval (low, high), rank (1 is best),
-            best_share (share of the resamples in which it is the best), error (bound of what
-            pruning can have changed), the share of each family and dimension in the score (such
-            as ``height H0``; they add up to it), lines broken, breaks, missed and joined, spurious
-            length in :attr:`units` and as a share, F1, precision, recall and clDice of the centre
-            lines, and the difference of the Betti curves.
+            Index: the labels. Columns: similarity, chance, rank (1 is best), score (`final`), its
+            interval (low, high), best_share (share of the resamples in which `final` is lowest),
+            error (bound of what pruning can have changed), the share of each family and dimension
+            in the score (such as ``height H0``; they add up to it), lines broken, breaks, missed
+            and joined, spurious length in :attr:`units` and as a share, F1, precision, recall and
+            clDice of the centre lines, and the difference of the Betti curves.
         """
         import pandas as pd
 
@@ -153,10 +190,12 @@ class TopologyScore:
         rank[self.ranking] = np.arange(1, len(rank) + 1)
         parts = scores.families * scores.weights.values
         columns = {
+            "similarity": np.atleast_1d(self.similarity),
+            "chance": np.atleast_1d(self.chance),
+            "rank": rank,
             "score": scores.final,
             "low": scores.low,
             "high": scores.high,
-            "rank": rank,
             "best_share": scores.best_share,
             "error": scores.error,
             **{
@@ -177,7 +216,14 @@ class TopologyScore:
         return pd.DataFrame(values, index=pd.Index(FAMILIES, name="family"), columns=columns)
 
     def plot(self) -> Figure:
-        """Draw images, segmentations over the truth, distances and scores; the best is marked."""
+        """Draw the `differences` of each condition on its image, and compare their similarities."""
+        from hyperspy_stereo.plotting.topology_charts import plot_mask_differences
+
+        agreements = [score._agreement for score in self._centre_lines if score._agreement]
+        return plot_mask_differences(self, agreements) if agreements else self.plot_distances()
+
+    def plot_distances(self) -> Figure:
+        """Draw the masks over the truth, the distance in each filtration, and their sum `final`."""
         from hyperspy_stereo.plotting.topology_charts import plot_topology_score
 
         return plot_topology_score(self)
@@ -185,33 +231,24 @@ class TopologyScore:
     def __len__(self) -> int:
         return len(self.labels)
 
+    def __getitem__(self, condition: int) -> NetworkTopology:
+        return self._centre_lines[condition]
+
+    def _describe(self) -> Description:
+        if len(self) == 1 and np.isfinite(self[0].similarity):
+            return self[0]._describe()
+        rows = []
+        for number in self.ranking:
+            distance = f"distance {self.scores.final[number]:.3g}"
+            text = dict(self[number]._describe().rows).get("similarity", distance)
+            rows.append((self.labels[number], text))
+        return Description(f"masks against a ground truth; best: {self.best}", rows, [])
+
     def __repr__(self) -> str:
-        pairs = zip(self.labels, self.scores.final, strict=True)
-        values = ", ".join(f"{label}: {score:.3g}" for label, score in pairs)
-        best = "" if len(self) == 1 else f"; best: {self.best}"
-        return f"<TopologyScore, {values}{best}>"
+        return self._describe().as_text("TopologyScore")
 
     def _repr_html_(self) -> str:
-        import pandas as pd
-
-        scores, rows = self.scores, []
-        for k in self.ranking:
-            low, high, own = scores.low[k], scores.high[k], scores.numbers[k]
-            rows.append(
-                {
-                    "condition": self.labels[k],
-                    "score": f"{scores.final[k]:.3g}",
-                    "interval": f"{low:.3g} to {high:.3g}" if np.isfinite(low) else "not known",
-                    "broken": own["broken"],
-                    "joined": own["joined"],
-                    "spurious": f"{own['spurious']:.3g} {self.units}",
-                    "F1": f"{own['f1']:.3f}",
-                    "clDice": f"{own['cldice']:.3f}",
-                }
-            )
-        table = pd.DataFrame(rows).to_html(index=False, border=0)
-        caption = "<caption>TopologyScore: best first, 0 is the truth</caption>"
-        return table.replace("<thead>", f"{caption}<thead>", 1)
+        return self._describe().as_html("TopologyScore")
 
 
 class NetworkTopology:
@@ -276,7 +313,7 @@ class NetworkTopology:
         self.similarity, self.f1 = float(agreement.total.similarity), float(agreement.total.f1)
         self.chance = agreement.score_unrelated()
         self.interval = agreement.estimate_interval()
-        if source == Source.REFERENCE and graph.length == reference.length == 0:
+        if source.has_reference and graph.length == reference.length == 0:
             self.similarity, self.f1, self.interval = 1.0, 1.0, (1.0, 1.0)
 
     @property
@@ -321,13 +358,10 @@ class NetworkTopology:
         return self._self_check.added_to(description)
 
     def __repr__(self) -> str:
-        caption, rows, remarks = self._describe()
-        lines = [caption, *(f"{name}: {value}" for name, value in rows), *remarks]
-        return "<NetworkTopology, " + "\n  ".join(lines) + ">"
+        return self._describe().as_text("NetworkTopology")
 
     def _repr_html_(self) -> str:
-        caption, rows, remarks = self._describe()
-        return html_card(f"NetworkTopology: {caption}", rows, None, remarks)
+        return self._describe().as_html("NetworkTopology")
 
 
 class ConditionRanking:

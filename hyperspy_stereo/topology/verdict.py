@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.summaries import format_length
 from hyperspy_stereo.topology.agreement import Agreement
 from hyperspy_stereo.topology.matching import Coverage
@@ -33,6 +34,17 @@ class Source(Enum):
     REFERENCE = "lines against a reference"
     HALVES = "two halves of the recording"
     HALVES_IN_PLANE = "two halves of the image, in its plane"
+    MASK = "a mask against a ground truth"
+
+    @property
+    def has_reference(self) -> bool:
+        """Whether the second network counts as the truth."""
+        return self in (Source.REFERENCE, Source.MASK)
+
+    @property
+    def has_depths(self) -> bool:
+        """Whether the networks are compared in space."""
+        return self in (Source.REFERENCE, Source.HALVES)
 
 
 class Description(NamedTuple):
@@ -41,6 +53,15 @@ class Description(NamedTuple):
     caption: str
     rows: list[tuple[str, str]]
     remarks: list[str]
+
+    def as_text(self, class_name: str) -> str:
+        """Return the ``repr`` of a result."""
+        lines = [self.caption, *(f"{name}: {value}" for name, value in self.rows), *self.remarks]
+        return f"<{class_name}, " + "\n  ".join(lines) + ">"
+
+    def as_html(self, class_name: str) -> str:
+        """Return the card of a result in a notebook."""
+        return html_card(f"{class_name}: {self.caption}", self.rows, None, self.remarks)
 
 
 class SelfCheck(NamedTuple):
@@ -72,7 +93,7 @@ class SelfCheck(NamedTuple):
 
 def name_kinds(source: Source) -> dict[str, str]:
     """Return what the reader is told for each kind of difference; neither half is the truth."""
-    if source == Source.REFERENCE:
+    if source.has_reference:
         return {"lost": "lost", "added": "added", "cut": "cut", "joined": "falsely joined"}
     return {
         "lost": "only in half 2",
@@ -123,7 +144,7 @@ def describe_agreement(
     """Describe a score, and what has lowered it."""
     names = name_kinds(source)
     lateral, depth = (format_length(each, units) for each in agreement.tolerance)
-    in_depth = "" if source == Source.HALVES_IN_PLANE else f", {depth} in depth"
+    in_depth = f", {depth} in depth" if source.has_depths else ""
     low, high = interval
     rows = [
         ("similarity", f"{similarity:.2f} ({low:.2f} to {high:.2f}), by chance {chance:.2f}"),
@@ -137,7 +158,7 @@ def describe_agreement(
             ("seen, but left without a depth", f"{100 * (1 - agreement.placed_fraction):.0f} %")
         )
     rows.append(("tolerance", f"{lateral} in the image{in_depth}"))
-    if source == Source.REFERENCE:
+    if source.has_reference:
         remarks = doubt_reference(agreement, chance, units)
     elif agreement.total.all_lines + agreement.total.all_reference == 0:
         remarks = ["Neither half gives any lines."]

@@ -3,6 +3,9 @@
 import hyperspy.api as hs
 import numpy as np
 import pytest
+from PIL import Image
+from scipy import ndimage
+from skimage.draw import circle_perimeter
 
 from hyperspy_stereo import DislocationMap
 from hyperspy_stereo.topology import ScoreSettings
@@ -89,7 +92,7 @@ def test_a_truth_that_does_not_fit_is_refused(truth, ground_truth, message):
         maps.topology_score(ground_truth, settings=ONE)
 
 
-@pytest.mark.parametrize("ground_truth", [None, "mask.png", {"mask": 1}])
+@pytest.mark.parametrize("ground_truth", [None, {"mask": 1}])
 def test_what_is_no_mask_is_refused(truth, ground_truth):
     with pytest.raises(TypeError, match="must be a mask"):
         DislocationMap(truth.astype(float)).topology_score(ground_truth)
@@ -109,3 +112,105 @@ def test_settings_and_weights_of_another_kind_are_refused(truth):
         score_masks([truth], [truth], weights=[1, 2])
     with pytest.raises(TypeError, match="whole number"):
         ScoreSettings(parts=2.5)
+
+
+def draw_tangle(seed, side=160):
+    """Return a mask of a dozen curved lines."""
+    rng, mask = np.random.default_rng(seed), np.zeros((side, side), bool)
+    for _ in range(12):
+        angles = rng.uniform(0, 2 * np.pi) + rng.normal(0, 0.01) * np.arange(120)
+        steps = 0.5 * np.column_stack([np.cos(angles), np.sin(angles)])
+        points = np.rint(rng.uniform(20, side - 20, 2) + steps.cumsum(axis=0)).astype(int)
+        mask[*points[((points >= 0) & (points < side)).all(axis=1)].T] = True
+    return ndimage.binary_dilation(mask)
+
+
+def test_the_similarity_tells_a_detection_from_its_shifted_and_mirrored_copies():
+    truth = draw_tangle(0)
+    detected = ndimage.binary_dilation(np.roll(truth, 1, axis=0))
+    maps = DislocationMap(np.float32([np.roll(detected, 12, (0, 1)), detected, detected[:, ::-1]]))
+    score = maps.topology_score(truth, settings=ONE)
+    shifted, right, mirrored = score.similarity
+    assert right > 0.8
+    assert max(shifted, mirrored, *score.chance[:2]) < 0.3
+    assert score.best == "1"
+    assert score.to_dataframe()["similarity"].tolist() == score.similarity.tolist()
+    assert f"1: {right:.2f}" in repr(score)
+
+
+def test_differences_name_what_is_cut_lost_and_added_in_the_unit_of_the_map(truth):
+    found = truth.copy()
+    found[12:15, 27:37] = found[40:43] = False
+    found[52:55, 10:30] = True
+    maps = DislocationMap(found.astype(float))
+    for axis in maps.axes_manager.signal_axes:
+        axis.scale, axis.units = 2.0, "nm"
+    score = maps.topology_score(truth, settings=ONE)
+    longest = score.differences.sort_values("length").groupby("kind").last()
+    assert set(longest.index) == {"lost", "cut", "added"}
+    np.testing.assert_allclose(longest.loc["cut", ["x", "y"]].astype(float), (63, 26), atol=4)
+    np.testing.assert_allclose(longest.loc[["lost", "added"], "y"], (82, 106), atol=2)
+    assert f"similarity: {score.similarity:.2f}" in repr(score)
+    assert "6 nm in the image" in score._repr_html_()
+
+
+def test_a_stack_lists_the_differences_of_each_condition(truth):
+    maps = DislocationMap(np.float32([truth, truth & (np.arange(64) < 30)[:, None]]))
+    differences = maps.topology_score(truth, settings=ONE).differences
+    assert differences[["condition", "kind"]].to_numpy().tolist() == [["1", "lost"]]
+
+
+def test_a_ring_is_closed_wherever_its_tracing_begins():
+    ring = np.zeros((64, 64), bool)
+    ring[circle_perimeter(32, 32, 20)] = True
+    ring = ndimage.binary_dilation(ring)
+    opened = ring.copy()
+    opened[5:20, 27:37] = False
+    score = DislocationMap(np.float32([ring, opened])).topology_score(ring, settings=ONE)
+    assert (score[0].n_loops, score[1].n_loops) == (1, 0)
+    assert "cut" in set(score.differences.kind)
+
+
+def test_the_tolerance_follows_the_width_of_the_lines_unless_it_is_given(truth):
+    wide = np.kron(truth, np.ones((6, 6), bool))
+    maps = DislocationMap(np.roll(wide, 6, axis=0).astype(float))
+    assert maps.topology_score(wide, settings=ONE).similarity > 0.95
+    assert maps.topology_score(wide, settings=ONE, tolerance=2).similarity == 0
+
+
+@pytest.mark.parametrize(
+    ("background", "line"),
+    [(0, 255), (255, 0), (1, 2), ((0, 0, 0), (255, 0, 0)), ((0, 0, 0, 0), (0, 0, 0, 255))],
+)
+def test_any_two_valued_image_or_file_is_a_truth(truth, tmp_path, background, line):
+    image = np.uint8([background, line])[truth.astype(int)]
+    Image.fromarray(image).save(tmp_path / "mask.png")
+    np.save(tmp_path / "mask.npy", image)
+    maps = DislocationMap(truth.astype(float))
+    files = str(tmp_path / "mask.png"), tmp_path / "mask.npy", [tmp_path / "mask.png"]
+    for form in (image, image / 300, *files):
+        score = maps.topology_score(form, settings=ONE)
+        assert (score.similarity, score.final) == (1, 0)
+
+
+def test_a_coloured_mask_is_a_truth_as_a_signal_and_as_a_tiff(truth, tmp_path):
+    Image.fromarray(np.uint8(truth[..., None] * (255, 0, 0))).save(tmp_path / "mask.tif")
+    maps = DislocationMap(truth.astype(float))
+    for form in (tmp_path / "mask.tif", hs.load(tmp_path / "mask.tif")):
+        assert maps.topology_score(form, settings=ONE).similarity == 1
+
+
+def test_a_missing_file_is_named(truth):
+    with pytest.raises(FileNotFoundError, match=r"mask\.png"):
+        DislocationMap(truth.astype(float)).topology_score("mask.png")
+
+
+def test_the_figure_shows_the_similarities_and_marks_the_best(truth):
+    import matplotlib.pyplot as plt
+
+    maps = DislocationMap(np.float32([truth[::-1], truth]))
+    figure = maps.topology_score(truth, settings=ONE).plot()
+    worse, best = figure.axes
+    assert "similarity 1.00" in best.get_title()
+    assert (worse.title.get_fontweight(), best.title.get_fontweight()) == ("normal", "bold")
+    plt.close(figure)

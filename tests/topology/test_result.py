@@ -40,7 +40,8 @@ def test_one_map_has_one_number(masks):
     scores = score_masks(found[:1], [truth], settings=ScoreSettings(parts=1, n_jobs=1))
     single = TopologyScore(scores, found[:1], [truth], single=True)
     assert isinstance(single.final, float)
-    assert "not known" in single._repr_html_()
+    assert np.isnan(single.interval).all()
+    assert f"distance {single.final:.3g}" in single._repr_html_()
 
 
 def test_the_table_holds_all_numbers(score):
