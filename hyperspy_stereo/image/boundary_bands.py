@@ -42,6 +42,11 @@ class BoundaryBand:
         is_parallel = np.abs(tangents @ self.normal) < np.sin(np.radians(MAX_ANGLE_DEG))
         return (across >= self.low) & (across <= self.high) & is_parallel
 
+    def surrounds(self, points: np.ndarray, margin: float) -> np.ndarray:
+        """Return which points (..., 2) lie in the strip, or within a margin of it."""
+        across = points @ self.normal
+        return (across >= self.low - margin) & (across <= self.high + margin)
+
     def fraction_covered(self, points: np.ndarray) -> float:
         """Return along which fraction of its length the strip contains some of `points` (N, 2)."""
         along = points @ (-self.normal[1], self.normal[0])

@@ -48,7 +48,13 @@ from hyperspy_stereo.lines.series.nodes import (
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.partials import find_confirmed_partials
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import Choice, choices_of, is_by_geometry, series_of
+from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
+    find_foil_middle,
+    is_by_geometry,
+    series_of,
+)
 from hyperspy_stereo.lines.series.unplaced import find_unplaced_lines, name_unplaced_images
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
@@ -57,6 +63,8 @@ from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.provenance import is_from_light_field
 from hyperspy_stereo.runtime.summaries import (
+    choose_depth_unit,
+    format_depth,
     format_explained,
     format_interval,
     format_length,
@@ -106,13 +114,12 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
         return [("lines", "0 (see rejected)")]
     if not has_depths(network):
         return _planar_figures(network)
-    low, high = network.points[:, 2].min(), network.points[:, 2].max()
     figures = [
         ("lines", f"{network.n_lines}"),
         ("points", f"{len(network.points)}"),
         ("total length", format_length(network.total_length, units)),
-        ("depth", f"{low:.4g} to {high:.4g} {units}{_name_origin_of_depth(network)}"),
-        ("depth sigma (median)", f"{np.median(network.sigma):.3g} {units}"),
+        ("depth", _describe_depths(network)),
+        ("depth sigma (median)", format_depth(np.median(network.sigma), units)),
     ]
     figures[1:1] = _loop_figures(network)
     if (match := network.match) is not None:
@@ -175,10 +182,17 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
     return figures
 
 
-def _name_origin_of_depth(network: LineSet) -> str:
+def _describe_depths(network: LineSet) -> str:
+    """Return the range of the depths, and from where they count."""
+    factor, unit = choose_depth_unit(network.units)
+    middle = find_foil_middle(network)
+    depths = factor * (network.points[:, 2] - (middle or 0.0))
+    text = f"{depths.min():.4g} to {depths.max():.4g} {unit}"
+    if middle is not None:
+        return f"{text} from the middle of the foil"
     stereo = network.provenance.get("Stereo", {})
     is_of_one_scan = network.series is None and is_from_light_field(stereo)
-    return " from the focus" if is_of_one_scan else ""
+    return f"{text} from the focus" if is_of_one_scan else text
 
 
 def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]]:
@@ -287,12 +301,13 @@ def _describe_images(network: LineSet) -> tuple[str, str]:
 
 
 def _describe_thickness(network: LineSet) -> str:
-    thickness = network.foil_thickness
+    factor, unit = choose_depth_unit(network.units)
+    thickness = factor * network.foil_thickness
     error = thickness * searched_volume(network)[1]
     if network.series is None or not error > 0:
-        return f"{thickness:.4g} {network.units}"
+        return f"{thickness:.4g} {unit}"
     decimals = max(-int(np.floor(np.log10(error))), 0)
-    return f"{thickness:.{decimals}f} ± {error:.{decimals}f} {network.units}"
+    return f"{thickness:.{decimals}f} ± {error:.{decimals}f} {unit}"
 
 
 def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:

@@ -39,6 +39,7 @@ class SurfaceLimits:
 
 
 LIMITS = SurfaceLimits()
+OUTLIER_FRACTION = 0.005  # of the points, above and below the foil
 
 
 @dataclass(frozen=True)
@@ -198,3 +199,12 @@ def occupied_thickness(depths: np.ndarray) -> float:
     margin = LIMITS.overhang * (high - low)
     in_foil = depths[(depths >= low - margin) & (depths <= high + margin)]
     return float(np.ptp(np.quantile(in_foil, [0.005, 0.995])))
+
+
+def estimate_foil_middle(network: LineSet) -> float:
+    """Return the z halfway between the surfaces, or else between the outermost lines."""
+    if (surfaces := reliable_surfaces(network)) is not None:
+        return (surfaces.lower + surfaces.upper) / 2
+    if network.n_lines == 0:
+        return 0.0
+    return float(np.quantile(network.points[:, 2], [OUTLIER_FRACTION, 1 - OUTLIER_FRACTION]).mean())

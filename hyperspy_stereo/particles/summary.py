@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.runtime.markup import html_table
-from hyperspy_stereo.runtime.summaries import format_length, format_with_error
+from hyperspy_stereo.runtime.summaries import choose_depth_unit, format_length, format_with_error
 
 if TYPE_CHECKING:
     from hyperspy_stereo.particles.cloud import ParticleCloud
@@ -18,15 +18,16 @@ def cloud_figures(cloud: ParticleCloud) -> list[tuple[str, str]]:
     if len(cloud) == 0:
         return [("particles", "none")]
     units = cloud.units
-    low, high = cloud.points[:, 2].min(), cloud.points[:, 2].max()
-    sigma = " ".join(f"{s:.2g}" for s in np.median(cloud.sigma, axis=0))
+    factor, depth_unit = choose_depth_unit(units)
+    depths = factor * cloud.points[:, 2]
+    sigma = " ".join(f"{s:.2g}" for s in factor * np.median(cloud.sigma, axis=0))
     figures = [("particles", f"{len(cloud)}")]
     if cloud.ambiguous.any():
         figures.append(("of them ambiguous", f"{int(cloud.ambiguous.sum())}"))
     figures += [
         ("diameter (median)", format_length(cloud.diameter, units)),
-        ("depth", f"{low:.4g} to {high:.4g} {units}"),
-        ("sigma x, y, z (median)", f"{sigma} {units}"),
+        ("depth", f"{depths.min():.4g} to {depths.max():.4g} {depth_unit}"),
+        ("sigma x, y, z (median)", f"{sigma} {depth_unit}"),
     ]
     if np.isfinite(cloud.concentration):
         (left, right), (top, bottom) = cloud.field

@@ -10,10 +10,11 @@ from matplotlib.patches import Circle
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.plotting.overlay import depth_scalar
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal
-from hyperspy_stereo.runtime.summaries import format_with_error
+from hyperspy_stereo.runtime.summaries import choose_depth_unit, format_with_error
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -194,18 +195,20 @@ def plot_depths(network: DislocationNetwork, bins: int = 40, ax: Axes | None = N
     'depth z (nm)'
     """
     ax = chart_axes(ax, 4.4, 4.2)
-    units = network.units
+    factor, units = choose_depth_unit(network.units)
+    depth = depth_scalar(network)
     start, end = segments(network.points, network.line_index).swapaxes(0, 1)
     if len(start):
-        length = np.linalg.norm(end - start, axis=1)
-        total, edges = np.histogram((start + end)[:, 2] / 2, bins=bins, weights=length)
+        length = factor * np.linalg.norm(end - start, axis=1)
+        depths = segments(depth.values, network.line_index).mean(axis=1)
+        total, edges = np.histogram(depths, bins=bins, weights=length)
         blue, red = OKABE_ITO["blue"], OKABE_ITO["vermilion"]
         ax.barh(edges[:-1], total, np.diff(edges), align="edge", color=blue, ec="white", lw=0.3)
-        sigma, middle = float(np.median(network.sigma)), float(np.mean(edges[[0, -1]]))
+        sigma, middle = factor * float(np.median(network.sigma)), float(np.mean(edges[[0, -1]]))
         label = f"median σ {sigma:.2g} {literal(units)}"
         ax.errorbar(1.06 * total.max(), middle, sigma, color=red, capsize=4, lw=1.6, label=label)
         ax.legend(frameon=False, fontsize=9, loc="lower right")
-    ax.set(xlabel=f"length of lines ({literal(units)})", ylabel=f"depth z ({literal(units)})")
+    ax.set(xlabel=f"length of lines ({literal(units)})", ylabel=literal(depth.label))
     ax.yaxis.set_inverted(True)  # idempotent, for axes that are reused
     ax.spines[["top", "right"]].set_visible(False)
     return ax

@@ -27,19 +27,20 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import stored_part
-from hyperspy_stereo.lines.series.record import depths_to_show, first_image, fitted_pixel_size
+from hyperspy_stereo.lines.series.record import find_foil_middle, first_image, fitted_pixel_size
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (
     REFOCUSED_PERCENTILES,
+    depth_scalar,
     reprojection_png,
     show_refocused,
     show_series_image,
     shows_refocused,
     views_of,
 )
-from hyperspy_stereo.plotting.plane_meshes import with_planes
+from hyperspy_stereo.plotting.plane_meshes import choose_camera_for_planes, with_planes
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.scene import (
     Camera,
@@ -56,17 +57,19 @@ from hyperspy_stereo.plotting.scene import (
 )
 from hyperspy_stereo.plotting.style import (
     OKABE_ITO,
-    colour_limits,
     either_spelling,
     new_figure,
     plain_style,
     png_of,
 )
+from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.runtime.provenance import stereo_entry
+from hyperspy_stereo.runtime.summaries import choose_depth_unit
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:
     import k3d
+    import pandas as pd
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
@@ -181,7 +184,7 @@ def _check_png(network: DislocationNetwork, width: int, image: np.ndarray | None
         show_series_image(bare, network.series, 0)
     else:
         show_refocused(bare, network, image=image)
-    plot_overlay(network, drawn, OKABE_ITO["orange"], False, image)
+    plot_overlay(network, drawn, OKABE_ITO["orange"], False, image, numbers=True)
     return png_of(figure)
 
 
@@ -229,7 +232,7 @@ def network_scene(
     crystal: CrystalLines | FoilOrientation | None = None,
     volume: Any = None,
     threshold: float | None = None,
-    planes: bool = False,
+    planes: bool | None = None,
     numbers: bool | None = None,
 ) -> Scene:
     """Describe a network as a scene: tubes in a transparent foil, axes, a scale bar.
@@ -248,7 +251,7 @@ def network_scene(
     camera : Camera, optional
         First view; by default steeper for a wider foil.
     depth_limits : (float, float), optional
-        Ends of the colour bar, in the unit of the network; the range of the points by default.
+        Ends of the colour bar, as it is labelled; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
         Views to lay on the surfaces of the foil; see :func:`face_pictures`. A light field is shown
         by its refocused image, or by the one given from ``s.refocus()``. For a series of images,
@@ -259,8 +262,9 @@ def network_scene(
         Tomogram from ``series.tomogram()``, shown as a translucent surface around the lines.
     threshold : float, optional
         Value of the tomogram at that surface; the interactive view has a slider for it.
-    planes : bool
-        Whether to draw the boundaries that ``network.planes()`` finds.
+    planes : bool, optional
+        Whether to draw the boundaries that ``network.planes()`` finds; by default for a pair whose
+        detection has looked for boundaries.
     numbers : bool, optional
         Whether the lines show their numbers; by default for up to 60 lines of a light field or
         of a series of images.
@@ -276,12 +280,14 @@ def network_scene(
     if not radius > 0:
         raise ValueError(f"The radius of the tubes must be positive; {radius!r} was given.")
     sigma, units = network.sigma, network.units
+    factor, depth_unit = choose_depth_unit(units)
     # A few hopeless points would make all others look alike.
-    worst = float(np.quantile(sigma, 0.98)) if len(sigma) and sigma.max() > 0 else 1.0
+    shown_sigma = factor * sigma
+    worst = float(np.quantile(shown_sigma, 0.98)) if len(sigma) and sigma.max() > 0 else 1.0
     line = network.line_index.astype(np.float64)
     scalars = {
         "depth": depth_scalar(network, depth_limits),
-        "sigma": Scalar(sigma, f"σ of the depth ({units})", "plasma", (0.0, worst)),
+        "sigma": Scalar(shown_sigma, f"σ of the depth ({depth_unit})", "plasma", (0.0, worst)),
         "confidence": Scalar(network.confidence, "confidence", "cividis", (0.0, 1.0)),
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),
     }
@@ -314,7 +320,8 @@ def network_scene(
     # A centre line is known to half a pixel in the image.
     lateral = np.full(len(sigma), 0.5 * fitted_pixel_size(network))
     errors = np.column_stack([lateral, lateral, sigma])
-    camera = camera or foil.choose_camera()
+    boundaries = _find_boundaries(network, planes)
+    camera = camera or choose_camera_for_planes(foil, boundaries)
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors, camera)
     if images is None:
         pictures: tuple[Picture, ...] = ()
@@ -342,16 +349,22 @@ def network_scene(
         camera=camera,
         title=f"{network.n_lines} dislocation lines",
         units=units,
+        depth_origin=find_foil_middle(network) or 0.0,
     )
     scene = with_tomogram(scene, volume, threshold)
-    return (with_planes(scene, network.planes()) if planes else scene).coloured_by(colour)
+    return (scene if boundaries is None else with_planes(scene, boundaries)).coloured_by(colour)
 
 
-def depth_scalar(network: DislocationNetwork, limits: tuple[float, float] | None = None) -> Scalar:
-    """Return the depths as colours show them, by default over their whole range."""
-    depths, name = depths_to_show(network)
-    limits = colour_limits(depths) if limits is None else limits
-    return Scalar(depths, f"{name} ({network.units})", "viridis", limits, grows_downwards=True)
+def _find_boundaries(network: DislocationNetwork, is_wanted: bool | None) -> pd.DataFrame | None:
+    """Return the table of the planes to draw; by default those that a pair's detection has seen."""
+    if is_wanted is not None:
+        return network.planes() if is_wanted else None
+    source = network.source_images
+    is_matched = find_foil_middle(network) is not None and network.n_lines > 0
+    if not is_matched or source is None or not source.boundary.any():
+        return None
+    with collect_doubts():  # of boundaries that nobody has asked for
+        return network.planes()
 
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:
@@ -386,8 +399,10 @@ def network_foil(network: DislocationNetwork) -> Foil:
     slope = _foil_slope(network)
     depths = points[:, 2] - (points[:, :2] - corners.mean(axis=0)) @ slope
     top, bottom = (float(depths.min()), float(depths.max())) if len(depths) else (0.0, 0.0)
-    if network.foil_thickness_error is not None or has_fitted_faces(network):
-        middle, half = (top + bottom) / 2, network.foil_thickness / 2
+    middle = find_foil_middle(network) if len(points) else None
+    if middle is not None or network.foil_thickness_error is not None or has_fitted_faces(network):
+        middle = (top + bottom) / 2 if middle is None else middle
+        half = network.foil_thickness / 2
         top, bottom = min(top, middle - half), max(bottom, middle + half)
     return replace(slab(corners, top, bottom), tilt=(corners - corners.mean(axis=0)) @ slope)
 

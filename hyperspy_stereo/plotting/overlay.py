@@ -9,6 +9,7 @@ import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib import rcParams
 from matplotlib.axes import Axes
+from matplotlib.cm import ScalarMappable
 from matplotlib.collections import Collection, EllipseCollection, LineCollection
 from matplotlib.colors import to_rgba
 from matplotlib.figure import Figure
@@ -19,11 +20,11 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.grey_levels import stretch
-from hyperspy_stereo.lines.series.record import Series, measured_image
+from hyperspy_stereo.lines.series.record import Series, depths_to_show, measured_image
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.left_out import show_left_out, without_wedge
 from hyperspy_stereo.plotting.renderers.meshes import segments
-from hyperspy_stereo.plotting.scene import nice_length
+from hyperspy_stereo.plotting.scene import Scalar, nice_length, scale_text
 from hyperspy_stereo.plotting.style import (
     EYES,
     OKABE_ITO,
@@ -36,6 +37,7 @@ from hyperspy_stereo.plotting.style import (
     plain_style,
     png_of,
 )
+from hyperspy_stereo.runtime.summaries import choose_depth_unit
 from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
@@ -43,6 +45,7 @@ if TYPE_CHECKING:
 
 MAX_LANCZOS_PX = 300  # a larger image is hardly enlarged, and takes long to filter
 REFOCUSED_PERCENTILES = (0.05, 99.9)  # little is clipped: a few small particles keep their shape
+MIN_VISIBLE_TINT = 0.2  # probability from which `plot_detection` tints an image visibly
 CIRCLE_GAP_PX = 1.2  # between a particle and the circle around it
 
 
@@ -230,7 +233,7 @@ def scale_bar(ax: Axes, shape: tuple[float, ...], pixel_size: float, units: str)
     bar = AnchoredSizeBar(
         ax.transData,
         length / pixel_size,
-        f"{length:g} {literal(units)}",
+        literal(scale_text(length, units)),
         loc="lower right",
         pad=0.5,
         borderpad=0.6,
@@ -417,17 +420,17 @@ def plot_on_refocused(
     """
     has_bar = colour_bar and len(result.points) > 0
     ax = show_refocused(ax, result, 6.9 if has_bar else 6.0)
-    xy, depth = result.points_in_scan[:, :2], result.points[:, 2]
+    xy, depth = result.points_in_scan[:, :2], depth_scalar(result, depth_limits)
     if hasattr(result, "line_index"):
         drawn = lines_by_depth(ax, xy, result, width, numbers)
     else:
         radius = result.radius * affine_scale(result.to_scan) / result.pixel_size
         drawn = circles(ax, xy, 1.2 * radius + CIRCLE_GAP_PX, facecolor="none", lw=width)
         rim = withStroke(linewidth=width + 0.8, foreground="0.25")  # yellow on a light image
-        drawn.set(array=depth, cmap="viridis", edgecolor=None, path_effects=[rim])
-    drawn.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
+        drawn.set(array=depth.values, cmap="viridis", edgecolor=None, path_effects=[rim])
+    drawn.set_clim(*depth.limits)
     if has_bar:
-        depth_bar(ax, drawn, result.units)
+        depth_bar(ax, drawn, depth.label)
     return ax
 
 
@@ -437,7 +440,7 @@ def lines_by_depth(
     """Draw the lines of a network, whose points are at `xy` (N, 2) in the image."""
     ends = segments(xy, network.line_index)
     pieces = LineCollection(list(ends), cmap="viridis", lw=width, capstyle="round")
-    pieces.set_array(segments(network.points[:, 2], network.line_index)[:, 0])
+    pieces.set_array(segments(depth_scalar(network).values, network.line_index)[:, 0])
     if numbers:
         ax.set_autoscale_on(False)
         texts = [str(number) for number in range(network.n_lines)]
@@ -445,9 +448,18 @@ def lines_by_depth(
     return ax.add_collection(pieces, autolim=False)
 
 
-def depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
-    """Draw the colour bar of the depths beside some axes."""
-    ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
+def depth_scalar(result: Any, limits: tuple[float, float] | None = None) -> Scalar:
+    """Return the depths of lines or particles as colours show them, by default over their range."""
+    depths, name = depths_to_show(result)
+    factor, unit = choose_depth_unit(result.units)
+    limits = colour_limits(factor * depths) if limits is None else limits
+    return Scalar(factor * depths, f"{name} ({unit})", "viridis", limits, grows_downwards=True)
+
+
+def depth_bar(ax: Axes, drawn: ScalarMappable, label: str) -> None:
+    """Draw the colour bar of the depths beside some axes; they grow downwards, as in 3D."""
+    bar = ax.figure.colorbar(drawn, ax=ax, label=literal(label), shrink=0.85, pad=0.02)
+    bar.ax.yaxis.set_inverted(True)
 
 
 def show_recording(ax: Axes, image: np.ndarray) -> None:
@@ -518,7 +530,7 @@ def plot_reprojection(
         Write the number of each line (``network.line_index``) next to it, to choose lines for
         ``network.keep``, which renumbers those that remain.
     depth_limits : (float, float), optional
-        Depths at the ends of the colour bar, in the unit of the network; the range of the points by
+        Depths at the ends of the colour bar, as it is labelled; the range of the points by
         default. Give them to compare pictures, such as those before and after `keep`.
     colour_bar : bool
         Whether to draw one.
@@ -571,10 +583,10 @@ def plot_reprojection(
     ax = show_image(ax, image, 6.6 if has_bar else 6.0)
     xy = np.vstack([*network.reproject(incidence), np.zeros((0, 2))])
     pieces = lines_by_depth(ax, xy, network, width, numbers)
-    depth = network.points[:, 2]
-    pieces.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
+    depth = depth_scalar(network, depth_limits)
+    pieces.set_clim(*depth.limits)
     if has_bar:
-        depth_bar(ax, pieces, network.units)
+        depth_bar(ax, pieces, depth.label)
     scale_bar(ax, image.shape, network.pixel_size, network.units)
     return ax
 

@@ -23,6 +23,7 @@ from hyperspy_stereo.plotting.scene import (
     slab,
 )
 from hyperspy_stereo.plotting.style import colour_limits, either_spelling
+from hyperspy_stereo.runtime.summaries import choose_depth_unit
 
 if TYPE_CHECKING:
     import k3d
@@ -115,10 +116,11 @@ def particle_scene(
     foil = slab(corners, top, bottom)
 
     scalars = {}
+    factor, unit = choose_depth_unit(units)
     for name, values, label, cmap in (
-        ("depth", cloud.points[:, 2], f"depth z ({units})", "viridis"),
-        ("sigma", cloud.sigma[:, 2], f"σ of the depth ({units})", "plasma"),
-        ("radius", cloud.radius, f"radius ({units})", "cividis"),
+        ("depth", factor * cloud.points[:, 2], f"depth z ({unit})", "viridis"),
+        ("sigma", factor * cloud.sigma[:, 2], f"σ of the depth ({unit})", "plasma"),
+        ("radius", factor * cloud.radius, f"radius ({unit})", "cividis"),
         ("intensity", cloud.intensity, "intensity", "cividis"),
     ):
         scalars[name] = Scalar(values[~far], label, cmap, colour_limits(values[~far], 0.01))

@@ -25,6 +25,7 @@ from hyperspy_stereo.plotting.annotated.palette import (
     colour_of_vector,
 )
 from hyperspy_stereo.plotting.style import OKABE_ITO
+from hyperspy_stereo.runtime.summaries import choose_depth_unit
 
 
 def to_y_up(points: ArrayLike) -> np.ndarray:
@@ -421,6 +422,8 @@ class Scene:
     # Length unit.
     units: str = "px"
     tomogram: Tomogram | None = None
+    # The z from which the depths of colours and sections count.
+    depth_origin: float = 0.0
 
     @property
     def scalars(self) -> dict[str, Scalar]:
@@ -509,6 +512,12 @@ def nice_length(about: float) -> float:
     return float(power * max(step for step in (1, 2, 5) if step * power <= about * (1 + 1e-9)))
 
 
+def scale_text(length: float, units: str) -> str:
+    """Return the label of a scale bar; a fraction of a larger unit, such as 0.2 µm, is in nm."""
+    factor, unit = choose_depth_unit(units)
+    return f"{factor * length:g} {unit}" if length < 1 < factor else f"{length:g} {units}"
+
+
 def axes_and_scale_bar(
     foil: Foil,
     units: str,
@@ -550,5 +559,5 @@ def axes_and_scale_bar(
     start[2] = end[2] = foil.shadows_of(np.array([start, end]))[:, 2].max()
     bars.append(Segment(start, end, "#111111", 5.0))
     below = (start + end) / 2 + (0, (0.05 if is_steep else 0.09) * size, 0)
-    labels.append(Label(below, f"{length:g} {units}", "#111111"))
+    labels.append(Label(below, scale_text(length, units), "#111111"))
     return tuple(bars), tuple(labels)

@@ -14,6 +14,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
+from matplotlib.layout_engine import ConstrainedLayoutEngine
 from matplotlib.patches import Rectangle
 
 from hyperspy_stereo.files.kinds import PICTURE_MARK
@@ -35,6 +36,7 @@ KIKUCHI = OKABE_ITO["orange"]
 COLUMN_INCH = 3.35  # width of a column of a journal
 SELECTED = "#C8006E"  # in none of the colour maps
 VECTOR_FORMATS = "pdf", "eps", "ps", "svg"
+MAX_LAYOUT_PASSES = 10
 TRUETYPE: Final = 42  # matplotlib's default is Type 3
 
 
@@ -58,7 +60,19 @@ class PaperFigure(Figure):
             for image in images:
                 restore.callback(image.set_interpolation, image.get_interpolation())
                 image.set_interpolation("none")  # any other resamples it to the dpi of the figure
+            self._settle_layout()
             super().savefig(fname, **options)
+
+    def _settle_layout(self) -> None:
+        """Repeat the layout until all is inside: beside axes of fixed aspect, one pass is short."""
+        engine = self.get_layout_engine()
+        if not isinstance(engine, ConstrainedLayoutEngine):
+            return
+        for _ in range(MAX_LAYOUT_PASSES):
+            engine.execute(self)
+            drawn = self.get_tightbbox()
+            if all(self.bbox_inches.contains(*corner) for corner in drawn.corners()):
+                break
 
 
 class CellFigure(PaperFigure):

@@ -30,6 +30,7 @@ DEPTHS = (
     "Stereo.Reconstruction.depth_range",
     "Stereo.Reconstruction.thickness",
     "Stereo.Reconstruction.thickness_error",
+    "Stereo.Reconstruction.foil_middle",
     "Stereo.Reconstruction.face_distance",
     "Stereo.Reconstruction.face_distance_error",
 )

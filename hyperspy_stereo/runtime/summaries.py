@@ -50,6 +50,19 @@ def format_length(length: float, units: str) -> str:
     return f"{text} {units}"
 
 
+def choose_depth_unit(units: str) -> tuple[float, str]:
+    """Return the factor to the unit in which depths are printed and drawn, and that unit."""
+    if units not in METRES:
+        return 1.0, units
+    return float(f"{METRES[units] / METRES['nm']:.12g}"), "nm"  # without the rounding of the ratio
+
+
+def format_depth(depth: float, units: str, digits: int = 3) -> str:
+    """Return a depth, a thickness or their error as a text in nm, unless it is in px."""
+    factor, unit = choose_depth_unit(units)
+    return f"{factor * depth:.{digits}g} {unit}"
+
+
 def is_judged(explained: float | None) -> bool:
     """Return whether a fit has an explained fraction; a record has None where a match has NaN."""
     return explained is not None and bool(np.isfinite(explained))

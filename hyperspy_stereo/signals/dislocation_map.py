@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
 from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel, check_line_limits
 from hyperspy_stereo.lines.record.flat_depths import warn_if_matched_flat
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
+from hyperspy_stereo.lines.threading_foil import estimate_foil_middle
 from hyperspy_stereo.plotting.annotated.signal_cards import show_views
 from hyperspy_stereo.runtime.arguments import collect_options, real_number
 from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
@@ -341,6 +342,7 @@ class DislocationMap(ViewStack):
             "engine": engine,
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
+            "foil_middle": estimate_foil_middle(lines),
             **measure_face_distance(views, lines.points[:, 2]),
         }
 
@@ -565,8 +567,9 @@ class DislocationMap(ViewStack):
         with further `kwargs` of :func:`hyperspy_stereo.plotting.overlay.plot_detection` than `ax`.
         `figsize` is that of a new figure.
         """
-        from hyperspy_stereo.plotting.overlay import plot_detection
-        from hyperspy_stereo.plotting.style import chart_axes
+        from hyperspy_stereo.plotting.annotated.colouring import draw_legend
+        from hyperspy_stereo.plotting.overlay import MIN_VISIBLE_TINT, plot_detection
+        from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes
 
         view = self._check_view(view)
         if (figsize := kwargs.pop("figsize", None)) is not None:
@@ -582,7 +585,7 @@ class DislocationMap(ViewStack):
         if (removed := shown.attached("removed")) is not None:
             kwargs.setdefault("look_alikes", removed[0] == REMOVED_LINE)
             kwargs.setdefault("drawings", removed[0] == REMOVED_AREA)
-        return plot_detection(
+        ax = plot_detection(
             lines if images is None else shown._shown(images)[0],
             lines,
             None if boundary is None else boundary[0],
@@ -590,6 +593,14 @@ class DislocationMap(ViewStack):
             units=units,
             **kwargs,
         )
+        layers = {
+            ("dislocations", "orange"): True,
+            ("boundaries", "sky"): boundary is not None and boundary.max() > MIN_VISIBLE_TINT,
+            ("artefacts", "purple"): np.any(kwargs.get("look_alikes")),
+            ("excluded area", "green"): np.any(kwargs.get("drawings")),
+        }
+        draw_legend(ax, {name: OKABE_ITO[tint] for (name, tint), shows in layers.items() if shows})
+        return ax
 
     def attached(self, name: str) -> np.ndarray | None:
         """The `images`, `boundary`, `removed` or `causes` of this map, (V, H, W), or None.

@@ -22,6 +22,7 @@ from hyperspy_stereo.plotting.renderers.matplotlib_view import add_colour_key, b
 from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import Camera, Label, Lines, Scene, Segment, Tomogram, from_y_up
 from hyperspy_stereo.plotting.style import SELECTED, png_of
+from hyperspy_stereo.runtime.summaries import choose_depth_unit
 from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, prepare_for_mouse, running_cell
 
 if TYPE_CHECKING:
@@ -308,19 +309,25 @@ class View3D(LastingPanel):
             top.append(colour)
 
         margin = 0.02 * (scene.foil.high - scene.foil.low)
-        low, high = scene.depth_range[0] - margin, scene.depth_range[1] + margin
+        factor, unit = choose_depth_unit(scene.units)
+        low = factor * (scene.depth_range[0] - margin - scene.depth_origin)
+        high = factor * (scene.depth_range[1] + margin - scene.depth_origin)
+
+        def show_section(change: Any) -> None:
+            drawn.show_depths(*(depth / factor + scene.depth_origin for depth in change["new"]))
+
         section = widgets.FloatRangeSlider(
             value=(low, high),
             min=low,
             max=high,
             step=(high - low) / 200,
-            description=f"Depth ({scene.units})",
+            description=f"Depth ({unit})",
             continuous_update=False,
             readout_format=".0f" if high - low > 20 else ".3g",
             layout={"width": "340px"},
         )
         section.add_class("whole-readout")
-        section.observe(lambda change: drawn.show_depths(*change["new"]), "value")
+        section.observe(show_section, "value")
         # Two pictures side by side, for those who can fuse them or have a stereo viewer.
         stereo = widgets.ToggleButton(description="Stereo", icon="eye", layout=rigid(100))
         widgets.link((drawn.figure, "stereo"), (stereo, "value"))

@@ -388,8 +388,8 @@ def test_lengths_along_the_beam_are_told_in_one_unit():
         [[0, 0, 0], [300, 0, 2500]], [0, 0], [9, 9], units="Å", image_shape=(99, 99)
     )
     text = repr(network)
-    assert "depth: 0 to 2500 Å" in text and "depth sigma (median): 9 Å" in text
-    assert "foil thickness: 2475 Å" in text
+    assert "depth: 0 to 250 nm" in text and "depth sigma (median): 0.9 nm" in text
+    assert "foil thickness: 247.5 nm" in text
 
 
 def test_a_thickness_that_was_set_stays_when_lines_are_put_into_tilted_views():

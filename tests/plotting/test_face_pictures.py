@@ -253,7 +253,7 @@ def test_colours_of_the_reprojection_have_a_bar_that_can_be_kept():
     (bar,) = (other for other in ax.figure.axes if other is not ax)
     assert bar.get_ylabel() == "depth z (nm)"
     low, high = np.quantile(network.points[:, 2], [0, 1])
-    assert bar.get_ylim() == pytest.approx((low, high))
+    assert bar.get_ylim() == pytest.approx((high, low))
     part = network.keep(network.line_index == 0)
     kept = plot_reprojection(part, views, depth_limits=(low, high))
     part, whole = kept.collections[0], ax.collections[0]

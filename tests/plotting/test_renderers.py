@@ -247,7 +247,7 @@ def test_a_single_value_lies_in_the_middle_of_the_colour_bar():
     centres = np.random.default_rng(0).uniform(0, 0.1, (9, 3))
     cloud = ParticleCloud(centres, np.full(9, 0.002), units="µm")
     bar = cloud.plot("radius", backend="matplotlib").axes[0].child_axes[0]
-    assert [tick.get_text() for tick in bar.get_yticklabels()] == ["0.002"]
+    assert [tick.get_text() for tick in bar.get_yticklabels()] == ["2"]  # nm
     assert bar.get_yticks()[0] == pytest.approx(np.mean(bar.get_ylim()))
 
 

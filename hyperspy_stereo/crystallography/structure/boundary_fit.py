@@ -13,10 +13,14 @@ from hyperspy_stereo.image.boundary_bands import ANGLES, COARSE_SIDE_PX, MIN_CHO
 
 RECOGNISED_PROBABILITY = 0.18
 MIN_RECOGNISED = 0.45  # fraction of a chord
+# A boundary that ends within the image fills less of its chord, so it must be clearer.
+CLEAR_PROBABILITY, MIN_CLEAR = 0.5, 0.25
 MAX_GAP = 9  # coarse px between fringes of one boundary
 MAX_DIRECTIONS = 3
 MARGIN_PX = 10.0  # beside a band, so that both of its edges are compared
 N_STRETCHES = 6  # along a band: their scatter gives the error
+N_SHORT_STRETCHES = 12  # along a band, to find where its image ends
+MIN_ALIKE = 0.5  # fraction of the neighbouring stretches of a boundary that look alike
 STEP_PX = 0.5
 SMOOTHING_PX = 1.0
 MIN_CORRELATION = 0.6
@@ -39,9 +43,20 @@ class BandParallax:
 
 
 def find_bands(boundary: np.ndarray) -> list[BoundaryBand]:
-    """Return the straight bands that cross a map (H, W) of the probability of boundaries."""
+    """Return the straight bands in a map (H, W) of the probability of boundaries."""
     factor = max(round(min(boundary.shape) / COARSE_SIDE_PX), 1)
-    remaining = block_reduce(boundary, factor, np.mean) > RECOGNISED_PROBABILITY
+    coarse = block_reduce(boundary, factor, np.mean)
+    crossing = _find_chords(coarse > RECOGNISED_PROBABILITY, MIN_RECOGNISED, factor)
+    is_clear = coarse > CLEAR_PROBABILITY
+    positions = factor * np.moveaxis(np.indices(coarse.shape)[::-1], 0, -1)
+    for band in crossing:
+        is_clear &= ~band.surrounds(positions, MARGIN_PX)
+    return crossing + _find_chords(is_clear, MIN_CLEAR, factor)
+
+
+def _find_chords(recognised: np.ndarray, min_fraction: float, factor: int) -> list[BoundaryBand]:
+    """Return the bands that a mask fills to some fraction; its pixels are `factor` px wide."""
+    remaining = recognised.copy()
     chord, _, offsets = hough_line(np.ones(remaining.shape, bool), ANGLES)
     # At some angles the rows of pixels fall unevenly into the bins.
     chord = ndimage.uniform_filter1d(chord.astype(float), 3, axis=0)
@@ -55,7 +70,7 @@ def find_bands(boundary: np.ndarray) -> list[BoundaryBand]:
         normal = np.array([np.cos(ANGLES[best]), np.sin(ANGLES[best])])
         across = columns * normal[0] + rows * normal[1]
         groups, n_groups = ndimage.label(
-            ndimage.grey_closing(fraction[:, best], MAX_GAP) > MIN_RECOGNISED
+            ndimage.grey_closing(fraction[:, best], MAX_GAP) > min_fraction
         )
         if n_groups == 0:
             break
@@ -70,6 +85,25 @@ def find_bands(boundary: np.ndarray) -> list[BoundaryBand]:
     return bands
 
 
+def find_visible_extent(images: np.ndarray, band: BoundaryBand) -> tuple[float, float] | None:
+    """Return from where to where, about its middle, a band looks the same in the first image.
+
+    None is for a chord through patches of contrast, which is no boundary.
+    """
+    across = np.arange(band.low - MARGIN_PX / 2, band.high + MARGIN_PX / 2, STEP_PX)
+    along, profiles = _stretch_profiles(images, band, across, N_SHORT_STRETCHES)
+    first = profiles[0] / (np.linalg.norm(profiles[0], axis=1, keepdims=True) + 1e-12)
+    is_alike = (first[1:] * first[:-1]).sum(axis=1) >= MIN_CORRELATION
+    # One pair of stretches can be alike by chance.
+    links = np.flatnonzero(ndimage.binary_opening(is_alike, [True, True]))
+    if len(links) == 0 or is_alike[links[0] : links[-1] + 1].mean() < MIN_ALIKE:
+        return None
+    half_stretch = band.length / N_SHORT_STRETCHES / 2
+    start = -band.length / 2 if links[0] == 0 else along[links[0]] - half_stretch
+    stop = band.length / 2 if links[-1] == len(along) - 2 else along[links[-1] + 1] + half_stretch
+    return float(start), float(stop)
+
+
 def fit_band_parallax(
     images: np.ndarray, band: BoundaryBand, max_shift: float
 ) -> BandParallax | None:
@@ -80,7 +114,7 @@ def fit_band_parallax(
     middle, half_width = (band.low + band.high) / 2, (band.high - band.low) / 2 + MARGIN_PX
     reach = 2 * half_width + max_shift
     across = np.arange(-reach, reach, STEP_PX)
-    along, profiles = _stretch_profiles(images, band, middle + across)
+    along, profiles = _stretch_profiles(images, band, middle + across, N_STRETCHES)
     if len(along) < 3:
         return None
     in_band = np.abs(across) <= half_width
@@ -129,7 +163,7 @@ def along_band(band: BoundaryBand, shape: tuple[int, ...]) -> tuple[np.ndarray, 
 
 
 def _stretch_profiles(
-    images: np.ndarray, band: BoundaryBand, across: np.ndarray
+    images: np.ndarray, band: BoundaryBand, across: np.ndarray, n_stretches: int
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return the positions (K,) of stretches of a band, and slopes (2, K, U) of their profiles."""
     import pandas as pd  # for medians and gaps with NaN, without warnings
@@ -143,7 +177,7 @@ def _stretch_profiles(
     ]
     in_band = (across >= band.low) & (across <= band.high)
     positions, profiles = [], []
-    for rows in np.array_split(np.arange(len(along)), N_STRETCHES):
+    for rows in np.array_split(np.arange(len(along)), n_stretches):
         medians = pd.DataFrame([pd.DataFrame(strip[rows]).median() for strip in strips])
         if medians.loc[:, in_band].notna().to_numpy().mean() > 0.9:
             filled = medians.interpolate(axis=1, limit_direction="both").to_numpy()

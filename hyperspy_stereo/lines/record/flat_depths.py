@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.summaries import format_depth
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
 HARDLY_BETTER = "The depths may be hardly better than a constant-depth baseline"
@@ -56,7 +57,8 @@ def warn_if_matched_flat(lines: LineSet, has_scan: bool) -> None:
             "from_segments() has their radii, kikuchi and a pixel size, and the later steps keep "
             "their defaults."
         )
-    _warn(f"they span {span:.3g} {lines.units}, and err by {sigma:.3g} {lines.units}", remedy)
+    extent, error = (format_depth(each, lines.units) for each in (span, sigma))
+    _warn(f"they span {extent}, and err by {error}", remedy)
 
 
 def _advise_on_detectors(has_scan: bool, n_segments: int) -> str:

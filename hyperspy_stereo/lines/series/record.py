@@ -21,6 +21,7 @@ from hyperspy_stereo.lines.series.prediction import (
     prediction_arrays,
     prediction_from_arrays,
 )
+from hyperspy_stereo.runtime.provenance import stereo_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
@@ -266,12 +267,19 @@ def fitted_pixel_size(network: LineSet) -> float:
     return network.pixel_size * binning[0]
 
 
+def find_foil_middle(network: LineSet) -> float | None:
+    """Return the z of the middle of the foil for matched views, whose z = 0 has no meaning."""
+    return stereo_entry(network, "Reconstruction", "foil_middle")
+
+
 def depths_to_show(network: LineSet) -> tuple[np.ndarray, str]:
     """Return the depths (N,) that colours and histograms show, and their name.
 
     Across a whole field, z would show little but the inclination of the foil.
     """
     depths = network.points[:, 2]
+    if (middle := find_foil_middle(network)) is not None:
+        return depths - middle, "depth from mid-foil"
     if not is_by_geometry(network) or network.n_lines == 0:
         return depths, "depth z"
     depths = depths - network.points[:, :2] @ SeriesMetadata(network).foil_slope

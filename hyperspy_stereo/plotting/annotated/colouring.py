@@ -22,10 +22,10 @@ from hyperspy_stereo.crystallography.metallurgy.character import measure_charact
 from hyperspy_stereo.lines.series.answers import label_vectors, list_answers, list_classes
 from hyperspy_stereo.lines.series.depthless import NO_DEPTH, has_depths, lacks_depth, require_depths
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import depths_to_show
 from hyperspy_stereo.plotting.annotated.palette import RARE_COLOURS, colour_of_vector
+from hyperspy_stereo.plotting.overlay import depth_scalar
 from hyperspy_stereo.plotting.scene import known_burgers
-from hyperspy_stereo.plotting.style import OKABE_ITO, colour_limits, literal
+from hyperspy_stereo.plotting.style import OKABE_ITO, literal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -65,10 +65,10 @@ def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
     if colour == "vectors":
         return _by_set(network)
     if colour == "depth":
-        depths, name = depths_to_show(network)
-        scale = ScalarMappable(Normalize(*colour_limits(depths)), "viridis")
-        options = {"label": f"{name} ({literal(network.units)})"}
-        colours = np.asarray(scale.to_rgba(depths))
+        depth = depth_scalar(network)
+        scale = ScalarMappable(Normalize(*depth.limits), depth.cmap)
+        options = {"label": literal(depth.label)}
+        colours = np.asarray(scale.to_rgba(depth.values))
         colours[lacks_depth(network)] = to_rgba(UNSURE_COLOUR)
         legend = {NO_DEPTH: UNSURE_COLOUR} if lacks_depth(network).any() else {}
         return Colouring(colours, scale, options, legend)

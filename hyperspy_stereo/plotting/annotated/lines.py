@@ -20,7 +20,7 @@ from hyperspy_stereo.crystal.indices import plane_text, vector_text
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import titles_of
 from hyperspy_stereo.lines.series.depthless import has_depths
-from hyperspy_stereo.lines.series.open_signs import format_g_dot_b
+from hyperspy_stereo.lines.series.open_signs import format_g_dot_b, has_unsigned_match
 from hyperspy_stereo.lines.series.record import (
     UNKNOWN_G,
     first_image,
@@ -35,8 +35,9 @@ from hyperspy_stereo.plotting.annotated.colouring import (
     width_in_em,
 )
 from hyperspy_stereo.plotting.annotated.findings import draw_chosen_area
-from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.overlay import (
+    depth_bar,
     scale_bar,
     show_image,
     show_refocused,
@@ -50,7 +51,9 @@ ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], 
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
 ARROW_EDGE_PT = 0.6
 G_ARROW_EM = 2.4
-LINE_WIDTH = 0.16  # relative to the font size, so that one setting suits a slide or a column
+LINE_WIDTH = 0.11  # relative to the font size, so that one setting suits a slide or a column
+RIM_SCALE = 0.4  # of the rims of `draw_rimmed_lines`, for each pt of the line
+ARROW_EM = 0.8
 LEGEND_STYLE: dict[str, Any] = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4}
 MIN_LOOP_PX = 11.0  # diameter in the image; an arrow would hide a smaller loop
 MANY_LINES = 30  # with more, the labels are smaller
@@ -64,6 +67,7 @@ def plot_overlay(
     vectors: bool,
     image: np.ndarray | None = None,
     figsize: tuple[float, float] | None = None,
+    numbers: bool | None = None,
 ) -> Axes:
     """See `DislocationNetwork.plot_overlay`; an `image` of the scan replaces the refocused one."""
     if ax is not None and figsize is not None:
@@ -82,24 +86,41 @@ def plot_overlay(
 
     colours = network.split_by_line(colouring.colours)
     scale = line_scale(network.n_lines)
-    draw_rimmed_lines(ax, paths, colours, scale**0.5 * LINE_WIDTH * font_size, scale**2)
-    arrow_colours = [each[_arrow_point(path)] for each, path in zip(colours, paths, strict=True)]
-    arrows = sense_arrows(ax, paths, scale * font_size)
-    arrows.set(
-        facecolor=arrow_colours,
-        path_effects=[withStroke(linewidth=2 * scale**2, foreground="white")],
-    )
-    arrows.set_visible(has_depths(network))  # only a signed vector needs a sense
-    arrows.set_linewidth(scale * ARROW_EDGE_PT)
-    if has_scale:
-        assert colouring.scale is not None
+    width = scale**0.5 * LINE_WIDTH * font_size
+    draw_rimmed_lines(ax, paths, colours, width, RIM_SCALE * width)
+    if signed := np.flatnonzero(_find_signed_lines(network)).tolist():
+        arrows = sense_arrows(ax, [paths[line] for line in signed], ARROW_EM * scale * font_size)
+        arrows.set(
+            facecolor=[colours[line][_arrow_point(paths[line])] for line in signed],
+            linewidth=scale * ARROW_EDGE_PT,
+            path_effects=[withStroke(linewidth=1.4 * scale**2, foreground="white")],
+        )
+    if colouring.scale is not None and has_scale and colour == "depth":
+        depth_bar(ax, colouring.scale, colouring.scale_options["label"])
+    elif colouring.scale is not None and has_scale:
         ax.figure.colorbar(colouring.scale, ax=ax, shrink=0.85, pad=0.02, **colouring.scale_options)
     draw_legend(ax, colouring.legend)
 
-    is_crowded = width_in_em(ax) ** 2 < MIN_ROOM_EM2 * network.n_lines
-    size = font_size * (0.7 if is_crowded or network.n_lines > MANY_LINES else 0.9)
-    LineLabels(ax, paths, _line_texts(network, vectors and not is_crowded), size)
+    if numbers is None:  # tables of vectors refer to the numbers
+        numbers = network.burgers is not None or network.n_lines <= MAX_NUMBERED_LINES
+    if numbers:
+        is_crowded = width_in_em(ax) ** 2 < MIN_ROOM_EM2 * network.n_lines
+        size = font_size * (0.7 if is_crowded or network.n_lines > MANY_LINES else 0.9)
+        LineLabels(ax, paths, _line_texts(network, vectors and not is_crowded), size)
     return ax
+
+
+def _find_signed_lines(network: DislocationNetwork) -> np.ndarray:
+    """Return which lines (L,) have a b or a g·b with a sign, which holds for one sense only."""
+    if network.burgers is None or not has_depths(network):
+        return np.zeros(network.n_lines, bool)
+    has_vector = np.isfinite(network.burgers[:, 0])
+    is_signed = np.bincount(network.line_index, has_vector, network.n_lines) > 0
+    if network.match is not None and not has_unsigned_match(network):
+        table = network.line_table()
+        if "g_dot_b" in table:
+            is_signed |= np.nan_to_num(table["g_dot_b"].to_numpy(float)) != 0
+    return is_signed
 
 
 def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collection:

@@ -21,7 +21,7 @@ from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, LineLabels, place_axis_names
 from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
 from hyperspy_stereo.plotting.scene import Scene
-from hyperspy_stereo.plotting.style import literal
+from hyperspy_stereo.plotting.style import PaperFigure, literal
 
 CANVAS = (750, 1000)  # rows and columns of the plane into which the scene is projected
 MARGIN = 0.035  # of the canvas's width, for text at the border
@@ -38,7 +38,7 @@ def print_figure(
 ) -> Figure:
     """Draw a scene and its colour key into `ax`, or into a new figure of `figsize` inches."""
     if ax is None:
-        figure = Figure(figsize, layout="constrained")
+        figure = PaperFigure(figsize, layout="constrained")
         FigureCanvasAgg(figure)
         ax = figure.add_subplot()
     elif ax.name == "3d" or figsize is not None:
@@ -215,6 +215,7 @@ def _draw_key(scene: Scene, ax: Axes, width: float, size: float) -> None:
         bar = ax.figure.colorbar(colours, cax=ax.inset_axes((1.02, 0.12, 0.03, 0.76)))
         if spare:
             bar.set_ticks([low], labels=[f"{low:.4g}"])
+        bar.ax.yaxis.set_inverted(scalar.grows_downwards)
         bar.set_label(literal(scalar.label), size=size)
         bar.ax.tick_params(labelsize=size)
         bar.solids.set(rasterized=False, edgecolor="face")  # type: ignore[union-attr]  # it is filled

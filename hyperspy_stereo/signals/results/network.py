@@ -512,7 +512,8 @@ class DislocationNetwork(LineSet):
         Columns: a point `x`, `y`, `z` in its middle; the unit normal `normal_x`, `normal_y`,
         `normal_z` and its cautious `normal_error`, and the `inclination` to the image plane, in
         degrees; `plane` (hkl) if a `foil` is known; the numbers of the `lines_in` it and
-        `lines_ending` at it. ``plot(planes=True)`` draws them.
+        `lines_ending` at it; the `length` of its trace. A narrow boundary along the parallax
+        counts as edge-on, within the error that its width allows. :meth:`plot` draws them.
 
         Raises
         ------
@@ -629,8 +630,10 @@ class DislocationNetwork(LineSet):
         colour: str = "depth",
         vectors: bool = True,
         figsize: tuple[float, float] | None = None,
+        *,
+        numbers: bool | None = None,
     ) -> Axes:
-        """Draw the numbered lines on their image, with arrows for their sense and for g.
+        """Draw the lines on their image, with arrows for g and for the sense of a signed b.
 
         The image is the refocused one of a scan, the left one of a pair, or the first of a series
         of images as it was fitted. All else is vector graphics in the style of ``rcParams``, when
@@ -651,6 +654,8 @@ class DislocationNetwork(LineSet):
             for the sense of the arrow. A crowded figure has only numbers, on its longest lines.
         figsize : (float, float), optional
             Width and height of a new figure in inches. Lines and labels follow the font size.
+        numbers : bool, optional
+            Whether the lines are labelled; by default if they have vectors, or are at most 60.
 
         Raises
         ------
@@ -659,7 +664,7 @@ class DislocationNetwork(LineSet):
         """
         from hyperspy_stereo.plotting.annotated import plot_overlay
 
-        return plot_overlay(self, ax, colour, vectors, figsize=figsize)
+        return plot_overlay(self, ax, colour, vectors, figsize=figsize, numbers=numbers)
 
     def plot_scans(
         self,
