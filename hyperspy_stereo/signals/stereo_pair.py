@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from importlib.util import find_spec
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
+from hyperspy_stereo.files.axes import grid_of
 from hyperspy_stereo.files.stated.segment_titles import find_quadrants, read_titles
 from hyperspy_stereo.files.stated.stage_tilts import warn_of_other_tilt
 from hyperspy_stereo.geometry.affine import compose_affine
@@ -38,6 +40,11 @@ from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
+from hyperspy_stereo.signals.steps.few_views.carried_views import (
+    adopt_stored_views,
+    carry_into_crop,
+    store_all_views,
+)
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map, choose_calibration
 from hyperspy_stereo.signals.steps.segments import with_same_contrast
@@ -73,8 +80,38 @@ class StereoPair(ViewStack):
     _alias_signal_types = ["stereo_pair"]  # noqa: RUF012 (HyperSpy's own form)
     _special_types = {"StereoPair": ("Stereo.Detector.grid", "LightField")}  # noqa: RUF012
 
+    def __init__(self, *args: Any, **kwds: Any) -> None:
+        super().__init__(*args, **kwds)
+        adopt_stored_views(self)
+
     def _repr_html_(self) -> str | None:
         return show_views(self)
+
+    def _carrying_frames(self, change: Callable[[], ViewStack | None], out: Any = None) -> Any:
+        source = source_of(self)
+        pixels, grid = self.data, grid_of(self)
+        result = super()._carrying_frames(change, out)
+        if source is not None and out is None:
+            carry_into_crop(source, pixels, grid, self if result is None else result)
+        return result
+
+    def save(
+        self, filename: Any = None, overwrite: bool | None = None, *args: Any, **options: Any
+    ) -> None:
+        """Save as HyperSpy does, but replace an existing file only when the new one is whole.
+
+        In ``.hspy`` and ``.zspy``, the default pair of a scan is saved with all views of that
+        scan, so that it gives the same lines when it is opened again.
+
+        Parameters
+        ----------
+        filename, overwrite, *args, **options
+            As for ``hyperspy.api.signals.BaseSignal.save``.
+        """
+        path = self._target(filename, options)
+        has_room_for_views = path is not None and path.suffix.lower() in (".hspy", ".zspy")
+        with store_all_views(self) if has_room_for_views else nullcontext():
+            super().save(filename, overwrite, *args, **options)
 
     @classmethod
     @records_doubts("from_images")

@@ -4,6 +4,7 @@ import warnings
 
 import dask
 import dask.array as da
+import h5py
 import hyperspy.api as hs
 import numpy as np
 import pytest
@@ -123,7 +124,7 @@ def blur_in_place(pair):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("change", [lambda pair: pair.isig[20:90, 20:90], blur_in_place])
+@pytest.mark.parametrize("change", [lambda pair: pair.isig[89:19:-1, 20:90], blur_in_place])
 def test_changed_views_give_the_result_of_those_two(scan, change):
     with pytest.warns(UserWarning, match="views were changed"):
         lines = chain(change(scan.virtual_stereo()))
@@ -153,10 +154,52 @@ def test_a_computed_pair_outlives_the_file_of_its_scan(scan, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_reopened_pair_says_what_it_has_lost(scan, tmp_path):
+@pytest.mark.filterwarnings("error::UserWarning")
+@pytest.mark.parametrize(("name", "lazy"), [("a.hspy", False), ("a.hspy", True), ("a.zspy", True)])
+def test_a_reopened_pair_gives_the_same_lines(scan, of_scan, tmp_path, name, lazy):
+    pair = (scan.as_lazy() if lazy else scan).virtual_stereo()
+    pair.save(tmp_path / name)
+    reopened = hs.load(tmp_path / name, lazy=lazy)
+    reopened.save(tmp_path / name, overwrite=True)
+    for each in (pair, reopened):
+        assert not each.metadata.has_item("Stereo.AllViews")
+    for each in (reopened, hs.load(tmp_path / name, lazy=lazy)):
+        lines = chain(each)
+        np.testing.assert_allclose(lines.points, of_scan.points, atol=0.01)
+        assert lines.density == pytest.approx(of_scan.density, rel=1e-3)
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("error:These views were changed", "error:This pair has lost")
+def test_a_cropped_pair_keeps_all_views_also_in_its_file(scan, of_scan, tmp_path):
+    part = scan.virtual_stereo().isig[15:95, 20:90]
+    lines = chain(part)
+    assert what_was_read(lines) == "scan"
+    assert agreement(of_scan, lines) > 0.85
+    part.save(tmp_path / "part.hspy")
+    in_place = scan.virtual_stereo().isig[10:, :]
+    in_place.crop(1, 5, 85)
+    in_place.crop(2, 20, 90)
+    for each in (hs.load(tmp_path / "part.hspy"), in_place):
+        np.testing.assert_allclose(chain(each).points, lines.points, atol=0.01)
+
+
+@pytest.mark.slow
+def test_a_pair_of_a_later_format_is_refused(scan, tmp_path):
     scan.virtual_stereo().save(tmp_path / "pair.hspy")
+    with h5py.File(tmp_path / "pair.hspy", "r+") as file:
+        (experiment,) = file["Experiments"].values()
+        stored = experiment["metadata/Stereo/AllViews"].attrs
+        assert stored["format"] == 1
+        stored["format"] = 2
+    with pytest.raises(ValueError, match="later version"):
+        hs.load(tmp_path / "pair.hspy")
+
+
+@pytest.mark.slow
+def test_a_new_signal_of_a_pair_says_what_it_has_lost(scan):
     with pytest.warns(UserWarning, match="has lost its scan"):
-        assert what_was_read(chain(hs.load(tmp_path / "pair.hspy"))) == "segments"
+        assert what_was_read(chain(StereoPair(scan.virtual_stereo()))) == "segments"
 
 
 @pytest.mark.slow

@@ -1,7 +1,7 @@
 """What a signal was made from, for as long as it is unchanged.
 
 The default pair of a scan leads back to all views of that scan, and a lazy map to the views that it
-will be detected in. No file can contain such a reference, so it is kept outside `metadata`.
+will be detected in. Such a reference is kept outside `metadata`, which every copy would inherit.
 """
 
 from __future__ import annotations

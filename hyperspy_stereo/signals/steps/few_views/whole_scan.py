@@ -11,6 +11,7 @@ from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.scan.cleaning.kept_disc import version_of
 from hyperspy_stereo.signals.steps import light_field, projecting
+from hyperspy_stereo.signals.steps.few_views.carried_views import CarriedViews, calibrate_like
 from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.view_stack import ViewStack
 
@@ -37,7 +38,7 @@ class WholeScan:
         scan._assign_subclass()
         return scan
 
-    def gives(self, pair: ViewStack) -> bool:
+    def gives(self, pixels: np.ndarray) -> bool:
         """Return whether the patterns have not been changed in place since they gave a pair."""
         if self.version is not None:
             return version_of(self.state["data"]) == self.version
@@ -45,14 +46,12 @@ class WholeScan:
         masks, details, kikuchi, rotation, flip = self.detectors
         axes = projecting.image_axes(scan)
         again = projecting.virtual_views(scan, masks, details, kikuchi, rotation, flip, axes)
-        return np.array_equal(again.data, pair.data)
+        return np.array_equal(again.data, pixels)
 
     def light_field(self, pair: ViewStack) -> ViewStack:
         """Return all views, with the pixel size that the pair has now; lazy if the scan is."""
         views = projecting.light_field_views(self.restored(), "auto", self.rotation, False)
-        for axis in views.axes_manager.signal_axes:
-            axis.scale, axis.units = pair._image_axes()
-        return views
+        return calibrate_like(views, pair)
 
 
 def link_to_scan(pair: ViewStack, scan: Signal2D, rotation: float, detectors: tuple) -> None:
@@ -69,22 +68,22 @@ def link_to_scan(pair: ViewStack, scan: Signal2D, rotation: float, detectors: tu
     set_source(pair, WholeScan(scan, state, version, rotation, detectors))
 
 
-def scan_of(pair: ViewStack) -> WholeScan | None:
-    """Return the scan that a pair stands for; warn if it once did, and can no longer."""
+def scan_of(pair: ViewStack) -> WholeScan | CarriedViews | None:
+    """Return the source of all views that a pair stands for; warn if it has lost them."""
     if not pair.metadata.get_item(STANDS_FOR_SCAN) or pair.n_views < 2:
         return None
     whole_scan = source_of(pair)
-    if whole_scan is not None and whole_scan.gives(pair):
+    if whole_scan is not None and whole_scan.gives(pair.data):
         return whole_scan
     if whole_scan is not None:
         fact = "The scan was changed, or its file closed or moved, after this pair was made"
         remedy = "Call virtual_stereo() again"
     elif pair._origin is not None:
         fact = "These views were changed after virtual_stereo()"
-        remedy = "Crop or filter the scan before virtual_stereo()"
+        remedy = "Filter or bin the scan before virtual_stereo()"
     else:
-        fact = "This pair has lost its scan, as it does when it is saved or made into a new signal"
-        remedy = "Begin with the scan, or save the map of detect_dislocations() instead,"
+        fact = "This pair has lost its scan: it was made into a new signal, or saved without it"
+        remedy = "Begin with the scan, and save the pair as .hspy or .zspy,"
     report_doubt(
         f"{fact}, so its depths come from two views alone, and are less accurate. {remedy} to use "
         'all views; virtual_stereo("pair") asks for two.',
