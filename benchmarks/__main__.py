@@ -21,6 +21,7 @@ SUBJECTS = {
     "lines": [
         "planes",
         "joint-fit",
+        "smooth-lines",
         "real-pairs",
         "tilted-pairs",
         "junctions",

@@ -262,7 +262,8 @@ class LineSet(Calibrated, WithProvenance):
         detected length. Reasons: "unmatched" (no counterpart in the other view), "out of view",
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
-        "boundary" is the edges and fringes of straight boundaries. From a light field also "kept,
+        "boundary" is the edges and fringes of straight boundaries, and "along the parallax" the
+        lines of a pair that show no depth. From a light field also "kept,
         unconfirmed" (stretches that two halves of the electrons do not both show) and "too small
         to tell" (spots that may be loops, one point each); with its earlier
         weights "halves disagree" (whole such lines) and "texture".

@@ -229,7 +229,8 @@ class DislocationMap(ViewStack):
             "joint": after matching, the depth of every line is fitted to all views at once, by
             the pattern along it that they share. None: depths as matched. "auto": "joint" for
             pairs and for views of one exposure, None for tilt series and for pairs that are
-            traced. Maps without images are never refined.
+            traced. Maps without images are never fitted. Unless it is None, each matched line of a
+            pair then becomes one smooth curve.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
         matcher : {"auto", "scm"}, default "auto"

@@ -6,6 +6,7 @@ import pytest
 from hyperspy_stereo import DislocationMap, StereoPair
 from hyperspy_stereo.geometry import disparity_from_depth
 from hyperspy_stereo.lines.fit import residual_maps
+from hyperspy_stereo.lines.matching.smoothing import smooth_depths
 
 DISPARITY = 5.37
 
@@ -38,7 +39,7 @@ def test_depth_is_that_of_the_shared_pattern(maps):
         drawn = fitted.disparity_map(view)
         assert abs(np.nanmedian(drawn) - DISPARITY) < 0.1
         drawn_before = np.isfinite(matched.disparity_map(view)).sum()
-        assert abs(np.isfinite(drawn).sum() - drawn_before) < 3
+        assert np.isfinite(drawn).sum() == pytest.approx(drawn_before, rel=0.02)
     np.testing.assert_array_equal(matched.confidence, fitted.confidence)
     assert matched.rejected.equals(fitted.rejected)
     assert fitted.units == "nm"
@@ -69,7 +70,7 @@ def test_pairs_of_tilts_are_fitted_and_series_are_not(maps):
 def test_refine_by_other_views(maps):
     network = maps.reconstruct(refine=None)
     again = network.refine(maps.attached("images"), network.incidence)
-    np.testing.assert_allclose(again.points, maps.reconstruct().points)
+    np.testing.assert_allclose(smooth_depths(again).points, maps.reconstruct().points)
     with pytest.raises(ValueError, match="share one grid"):
         network.refine(maps.attached("images")[:, :50], network.incidence)
 

@@ -1,4 +1,4 @@
-"""From detected lines to lines in space: match, combine, fit."""
+"""From detected lines to lines in space: match, combine, fit, smooth."""
 
 from __future__ import annotations
 
@@ -18,6 +18,11 @@ from hyperspy_stereo.lines.matching.combining import join_networks, network_from
 from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_existence
 from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
 from hyperspy_stereo.lines.matching.match import match_views
+from hyperspy_stereo.lines.matching.smoothing import (
+    cut_at_jumps,
+    drop_lines_along_parallax,
+    smooth_depths,
+)
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.registration.foreshortening import foreshortening, stretched
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
@@ -59,6 +64,9 @@ def reconstruct_lines(
     masks = [views.lines[each.chosen] > views.threshold for each in sets]
     network = without_boundaries(join_networks(networks, min_length, masks), views)
     network = with_whole_lines(network)
+    is_matched_pair = len(views.lines) == 2 and tracer is None
+    if is_matched_pair:
+        network = drop_lines_along_parallax(cut_at_jumps(network, min_length))
     _warn_if_too_deep(network, max(views.lines.shape[1:]))
 
     # Series of dozens of tilts would take long, and much memory.
@@ -67,6 +75,8 @@ def reconstruct_lines(
     is_blank = network.n_lines == 0 and not (views.lines > views.threshold).any()
     if views.images is not None and is_fitted and not is_blank:
         network = _fit(network, views, views.images, show_progressbar)
+    if is_matched_pair and refine is not None:
+        network = smooth_depths(network)
     network = with_tilt_errors(network, *views.displaced)
     network.source_images = _source_images(views, sets[0])
     if views.rows_below:  # the second view shows the lines that much lower
