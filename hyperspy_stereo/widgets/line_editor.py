@@ -226,7 +226,7 @@ class LineEditor(Editor):
             return
         self._in_scene, shown = self.lines, self._view.scene
         same_style = {"radius": shown.lines.radius, "depth_limits": shown.scalar.limits}
-        scene = upright(network_scene(self.lines, **same_style), geometry)
+        scene = upright(network_scene(self.lines, planes=False, **same_style), geometry)
         assert scene.lines is not None  # the scene of a network has them
         self._view._show_lines(scene.lines)
         self._update_copies_later()
