@@ -89,7 +89,7 @@ def _draw_foil(scene: Scene, ax: Axes, project: Projection) -> None:
         surface = PolyCollection(
             triangles, fc=mesh.colour, ec="none", alpha=mesh.opacity, zorder=2.5
         )
-        surface.set(rasterized=len(triangles) > 1000, antialiased=False)
+        surface.set(rasterized=len(triangles) > 1000, antialiased=False, linewidth=0)
         ax.add_collection(surface)
 
 
