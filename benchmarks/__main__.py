@@ -21,10 +21,12 @@ SUBJECTS = {
     "lines": [
         "planes",
         "joint-fit",
+        "smooth-lines",
         "real-pairs",
         "tilted-pairs",
         "junctions",
         "network-score",
+        "mask-score",
         "noisy-pairs",
         "calibrate-matcher",
     ],

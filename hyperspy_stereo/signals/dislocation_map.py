@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
 from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel, check_line_limits
 from hyperspy_stereo.lines.record.flat_depths import warn_if_matched_flat
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
+from hyperspy_stereo.lines.threading_foil import estimate_foil_middle
 from hyperspy_stereo.plotting.annotated.signal_cards import show_views
 from hyperspy_stereo.runtime.arguments import collect_options, real_number
 from hyperspy_stereo.runtime.doubt_records import add_doubts, name_subject
@@ -228,7 +229,8 @@ class DislocationMap(ViewStack):
             "joint": after matching, the depth of every line is fitted to all views at once, by
             the pattern along it that they share. None: depths as matched. "auto": "joint" for
             pairs and for views of one exposure, None for tilt series and for pairs that are
-            traced. Maps without images are never refined.
+            traced. Maps without images are never fitted. Unless it is None, each matched line of a
+            pair then becomes one smooth curve.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
         matcher : {"auto", "scm"}, default "auto"
@@ -341,6 +343,7 @@ class DislocationMap(ViewStack):
             "engine": engine,
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
+            "foil_middle": estimate_foil_middle(lines),
             **measure_face_distance(views, lines.points[:, 2]),
         }
 
@@ -488,14 +491,14 @@ class DislocationMap(ViewStack):
 
     def topology_score(
         self,
-        ground_truth: np.ndarray | None = None,
+        ground_truth: np.ndarray | BaseSignal | str | Path | None = None,
         weights: ScoreWeights | None = None,
         settings: ScoreSettings | None = None,
         *,
-        tolerance: tuple[float, float] | None = None,
+        tolerance: Any = None,
         show_progressbar: bool | None = None,
     ) -> TopologyScore | NetworkTopology | ConditionRanking:
-        """Say how well the lines reproduce, or how far they are from the masks of a truth.
+        """Say how well the lines reproduce, or how well they agree with the masks of a truth.
 
         Without a truth, the lines are detected and reconstructed again in two halves of the
         recording, as by :meth:`StereoPair.topology_score
@@ -504,22 +507,23 @@ class DislocationMap(ViewStack):
 
         Parameters
         ----------
-        ground_truth : array_like or signal of shape (H, W) or (V, H, W), optional
-            True, or 1, on lines: one mask for all views (a stack of imaging conditions, with the
-            condition along the navigation axis), or one for each (a pair).
-        weights : ScoreWeights, optional
-            By default those shipped; :func:`hyperspy_stereo.topology.weights.fit_weights` makes
-            others.
-        settings : ScoreSettings, optional
-            Tolerance, and how the confidence interval is made.
-        tolerance, show_progressbar : optional
+        ground_truth : array_like, signal or file, of shape (H, W) or (V, H, W), optional
+            An image of two values or colours, of which the rarer one is the lines. One mask serves
+            all views (a stack of imaging conditions), or each view has its own (a pair).
+        weights, settings : ScoreWeights and ScoreSettings, optional
+            For the distance `final`; :func:`hyperspy_stereo.topology.weights.fit_weights` makes
+            other weights than the shipped ones.
+        tolerance : length, or (length, length) without a truth, optional
+            Distance within which two lines are the same. By default 3 px, and more for lines that
+            are over 5 px wide. Without a truth, as for a pair.
+        show_progressbar : bool, optional
             Without a truth, as for a pair.
 
         Returns
         -------
         TopologyScore
-            With a truth. Lower is closer; the truth itself scores 0. The mask is that of
-            :meth:`mask`, at the threshold in the metadata.
+            With a truth: `similarity`, `chance` and `differences` of the centre lines of
+            :meth:`mask`, as for a network.
         NetworkTopology, or ConditionRanking for several images without incidences
             Without a truth.
 
@@ -530,7 +534,7 @@ class DislocationMap(ViewStack):
 
         Notes
         -----
-        Against a truth, the score is a weighted sum of distances of persistence diagrams;
+        Against a truth, `final` is a weighted sum of distances of persistence diagrams;
         :func:`hyperspy_stereo.topology.score.score_masks` describes it.
 
         Examples
@@ -539,8 +543,8 @@ class DislocationMap(ViewStack):
         >>> from hyperspy_stereo import DislocationMap
         >>> truth = np.zeros((64, 64))
         >>> truth[30:33, 4:60] = 1
-        >>> DislocationMap(truth).topology_score(truth).final
-        0.0
+        >>> DislocationMap(truth).topology_score(truth).similarity
+        1.0
         """
         from hyperspy_stereo.signals.steps.scoring.masks import score_against_masks
         from hyperspy_stereo.signals.steps.scoring.reproducing import score_map
@@ -553,11 +557,7 @@ class DislocationMap(ViewStack):
                     "weights and settings go with a ground_truth: give one, or neither."
                 )
             return score_map(self, tolerance, show_progressbar)
-        if tolerance is not None:
-            raise TypeError(
-                "With a ground_truth, give settings=ScoreSettings(tolerance=...) in px."
-            )
-        return score_against_masks(self, ground_truth, weights, settings)
+        return score_against_masks(self, ground_truth, weights, settings, tolerance)
 
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
         """Show one view with its detected lines on top; returns the axes.
@@ -568,8 +568,9 @@ class DislocationMap(ViewStack):
         with further `kwargs` of :func:`hyperspy_stereo.plotting.overlay.plot_detection` than `ax`.
         `figsize` is that of a new figure.
         """
-        from hyperspy_stereo.plotting.overlay import plot_detection
-        from hyperspy_stereo.plotting.style import chart_axes
+        from hyperspy_stereo.plotting.annotated.colouring import draw_legend
+        from hyperspy_stereo.plotting.overlay import MIN_VISIBLE_TINT, plot_detection
+        from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes
 
         view = self._check_view(view)
         if (figsize := kwargs.pop("figsize", None)) is not None:
@@ -585,7 +586,7 @@ class DislocationMap(ViewStack):
         if (removed := shown.attached("removed")) is not None:
             kwargs.setdefault("look_alikes", removed[0] == REMOVED_LINE)
             kwargs.setdefault("drawings", removed[0] == REMOVED_AREA)
-        return plot_detection(
+        ax = plot_detection(
             lines if images is None else shown._shown(images)[0],
             lines,
             None if boundary is None else boundary[0],
@@ -593,6 +594,14 @@ class DislocationMap(ViewStack):
             units=units,
             **kwargs,
         )
+        layers = {
+            ("dislocations", "orange"): True,
+            ("boundaries", "sky"): boundary is not None and boundary.max() > MIN_VISIBLE_TINT,
+            ("artefacts", "purple"): np.any(kwargs.get("look_alikes")),
+            ("excluded area", "green"): np.any(kwargs.get("drawings")),
+        }
+        draw_legend(ax, {name: OKABE_ITO[tint] for (name, tint), shows in layers.items() if shows})
+        return ax
 
     def attached(self, name: str) -> np.ndarray | None:
         """The `images`, `boundary`, `removed` or `causes` of this map, (V, H, W), or None.
