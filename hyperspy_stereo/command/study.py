@@ -11,7 +11,7 @@ from hyperspy_stereo.command.workers import client_of
 
 def run_study(options: argparse.Namespace) -> int:
     """Measure a study, write its files, and return how many images have no density."""
-    from hyperspy_stereo.series.study.documents import list_ratios, list_specimens
+    from hyperspy_stereo.series.study.documents import list_doubts, list_figures
     from hyperspy_stereo.series.study.opening import measure_study
 
     out = Path(options.out)
@@ -25,8 +25,10 @@ def run_study(options: argparse.Namespace) -> int:
             corrections=options.corrections,
             cache=out / "images",
         )
-    for name, text in (*list_specimens(study), *list_ratios(study)):
+    for name, text in list_figures(study):
         print_line(f"{name}: {text}")
+    for text in list_doubts(study._images, with_omissions=False):  # those have warned
+        print_line(text)
     study.save(out / "study.xlsx")
     print_line(f"Open {study.report(out / 'study.html')} in a browser.")
     return int(study.images().density.isna().sum())

@@ -38,11 +38,13 @@ def write_csv(path: Path, table: pd.DataFrame) -> Path:
 def write_workbook(path: Path, sheets: Mapping[str, pd.DataFrame], creator: str = "") -> Path:
     """Write tables as the sheets of an ``.xlsx`` file, in which all text stays text."""
     import pandas as pd
-    from openpyxl.cell.cell import TYPE_ERROR, TYPE_FORMULA, TYPE_STRING
+    from openpyxl.cell.cell import ILLEGAL_CHARACTERS_RE, TYPE_ERROR, TYPE_FORMULA, TYPE_STRING
 
     with replacing(path) as temporary, pd.ExcelWriter(temporary, "openpyxl") as writer:
         writer.book.properties.creator = creator
         for title, table in sheets.items():
+            # A workbook cannot contain control characters, such as the line break of a text editor.
+            table = table.map(lambda cell: _with_blanks(cell, ILLEGAL_CHARACTERS_RE))
             table.to_excel(writer, sheet_name=title, index=False, freeze_panes=(1, 0))
             for column in writer.sheets[title].columns:
                 width = max(len(str(column[0].value)) + 2, MIN_COLUMN_CHARACTERS)
@@ -52,6 +54,10 @@ def write_workbook(path: Path, sheets: Mapping[str, pd.DataFrame], creator: str 
                     if cell.data_type in (TYPE_FORMULA, TYPE_ERROR):
                         cell.data_type = TYPE_STRING
     return path
+
+
+def _with_blanks(cell: Any, pattern: re.Pattern[str]) -> Any:
+    return pattern.sub(" ", cell) if isinstance(cell, str) else cell
 
 
 def write_described_table(path: Path, table: pd.DataFrame, description: Mapping[str, Any]) -> Path:

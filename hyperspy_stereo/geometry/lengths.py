@@ -31,7 +31,8 @@ def split_length(value: Any, name: str) -> tuple[float, str]:
     import pint
 
     if not isinstance(value, str):
-        number, unit = as_number(value.magnitude, name, "a length"), str(value.units)
+        number = as_number(value.magnitude, name, "a length")
+        unit = f"{value.units:D}"  # whichever format the user's registry prints
     elif match := NUMBER_AND_UNIT.fullmatch(value):
         number, unit = as_number(float(match[1]), name, "a length"), match[2]
     else:

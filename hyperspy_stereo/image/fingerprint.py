@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
+from functools import lru_cache
 
 import numpy as np
 from scipy import ndimage
@@ -13,8 +14,8 @@ MAX_SAMPLES = 64  # along each side
 MIN_AGREEMENT = 0.8  # fraction of the samples; unrelated images agree in 0.45 to 0.6
 
 
-def image_fingerprint(image: np.ndarray) -> str:
-    """Return the shape of an image, and which of some pixels are brighter than their surround."""
+def image_fingerprint(image: np.ndarray, mask: np.ndarray | None = None) -> str:
+    """Return the shape of an image, and which pixels of a mask are brighter than their surround."""
     values = np.nan_to_num(np.asarray(image, np.float32))
     row_step, column_step = -(-np.array(values.shape) // MAX_SAMPLES)
 
@@ -23,17 +24,26 @@ def image_fingerprint(image: np.ndarray) -> str:
         return ndimage.gaussian_filter1d(columns, sigma, axis=0)[::row_step]
 
     is_bright = np.greater(*map(sample_blurred, DETAIL_SIGMAS_PX))
+    if mask is not None:
+        is_bright &= mask[::row_step, ::column_step]
     return f"{values.shape[0]}x{values.shape[1]} {np.packbits(is_bright).tobytes().hex()}"
 
 
 def is_same_image(first: str, second: str) -> bool:
     """Return whether two fingerprints are those of one image."""
-    first_shape, first_samples = first.split()
-    second_shape, second_samples = second.split()
+    first_shape, first_bits, n_samples = _parse(first)
+    second_shape, second_bits, _ = _parse(second)
     if first_shape != second_shape:
         return False
-    n_different = (int(first_samples, 16) ^ int(second_samples, 16)).bit_count()
-    return n_different <= (1 - MIN_AGREEMENT) * 4 * len(first_samples)  # 4 in a hexadecimal digit
+    # Half of the samples are bright, but none in blank parts, whose agreement says nothing.
+    n_telling = min(first_bits.bit_count() + second_bits.bit_count(), n_samples)
+    return (first_bits ^ second_bits).bit_count() <= (1 - MIN_AGREEMENT) * n_telling
+
+
+@lru_cache(maxsize=4096)  # a study compares all its images after each click
+def _parse(fingerprint: str) -> tuple[str, int, int]:
+    shape, digits = fingerprint.split()
+    return shape, int(digits, 16), 4 * len(digits)  # 4 samples in a hexadecimal digit
 
 
 def digest_of(values: Iterable[object]) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from scipy.sparse import coo_array
@@ -30,9 +30,10 @@ if TYPE_CHECKING:
 
 NOT_CHOSEN = "not chosen"  # the reason why a selection has left lines out
 LACKS_EVIDENCE = "is_from_table"  # below metadata.Stereo, of lines whose series or match is lost
+TABLE_DENSITY = "density_of_table"  # beside it: the density of those lines as they were saved
 ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
 ONLY_CHOSEN = "none, as these are only the chosen lines of the foil"
-FROM_TABLE = "none, as a .csv does not say which length counts: load the .npz"
+FROM_TABLE = "none, as an edited .csv does not say which length counts: load the .npz"
 
 
 @dataclass(frozen=True)
@@ -115,7 +116,7 @@ def searched_volume(network: LineSet) -> tuple[float, float]:
         volume *= network.series.shared_fraction * SeriesMetadata(network).chosen_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
-    if explain_withheld_density(network):
+    if stereo_entry(network, LACKS_EVIDENCE) or explain_withheld_density(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (measured := measured_thickness(network)) is not None:
@@ -135,8 +136,33 @@ def explain_withheld_density(network: LineSet) -> str:
     if NOT_CHOSEN in network._rejected:
         return ONLY_CHOSEN
     if stereo_entry(network, LACKS_EVIDENCE):
-        return FROM_TABLE
+        return "" if recall_from_table(network, "density") else FROM_TABLE
     return ASK_FOR_GRAIN if counts_other_grain(network) else ""
+
+
+def record_density(network: LineSet) -> dict[str, Any] | None:
+    """Return the `TABLE_DENSITY` of some lines, or None if they have no density."""
+    density = _density_with_errors(network)
+    if not np.isfinite(density).all():
+        return None
+    thickness = [float(network.foil_thickness), float(network.foil_thickness * density[2])]
+    return {"sizes": _list_sizes(network), "density": list(density), "thickness": thickness}
+
+
+def _list_sizes(network: LineSet) -> list[float]:
+    """Return numbers that change with any edit of some lines, of their scale or of their foil."""
+    centre = np.nanmean(network.points[:, :2], axis=0).tolist()
+    first, foil = network.points[0, :2].tolist(), network._foil_thickness or (0, 0)
+    return [network.n_lines, network.total_length, *centre, *first, *foil]
+
+
+def recall_from_table(network: LineSet, name: str) -> Any:
+    """Return the "density" or the "thickness" with its errors; None if the lines have changed."""
+    record = stereo_entry(network, TABLE_DENSITY)
+    if not record or network.n_lines == 0:
+        return None
+    is_unchanged = np.allclose(record["sizes"], _list_sizes(network), atol=0, equal_nan=True)
+    return tuple(record[name]) if is_unchanged else None
 
 
 def counts_other_grain(network: LineSet) -> bool:
@@ -149,6 +175,8 @@ def _density_with_errors(
     network: LineSet, is_chosen: np.ndarray | None = None
 ) -> tuple[float, float, float]:
     """Return the density, and its relative errors by the number of lines and by the thickness."""
+    if is_chosen is None and (recalled := recall_from_table(network, "density")):
+        return recalled
     volume, of_thickness = searched_volume(network)
     if np.isnan(volume):
         return np.nan, np.nan, np.nan
@@ -186,7 +214,8 @@ def counted_points(network: LineSet) -> np.ndarray:
 
 def measured_thickness(network: LineSet) -> tuple[float, float] | None:
     """Return the distance of faces that the recording itself shows, and its 1-sigma."""
-    return thickness_by_network(network) or thickness_by_texture(network)
+    of_table = recall_from_table(network, "thickness")
+    return of_table or thickness_by_network(network) or thickness_by_texture(network)
 
 
 def thickness_by_texture(network: LineSet) -> tuple[float, float] | None:

@@ -22,7 +22,7 @@ from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, wr
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.lines.density import LACKS_EVIDENCE
+from hyperspy_stereo.lines.density import LACKS_EVIDENCE, TABLE_DENSITY, record_density
 from hyperspy_stereo.lines.record import edited_table, point_table
 from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
@@ -255,7 +255,7 @@ def _describe_table(network: LineSet) -> dict[str, Any]:
     meta |= {"views": 0, "points": len(network.points), "provenance": network.provenance}
     stereo = meta["provenance"].setdefault("Stereo", {})
     if network.series is not None or network.match is not None:
-        stereo[LACKS_EVIDENCE] = True
+        stereo |= {TABLE_DENSITY: record_density(network), LACKS_EVIDENCE: True}
     if "Series" in stereo:  # all other entries describe its arrays
         stereo["Series"] = {key: stereo["Series"].get(key) for key in ("kind", "depth_advice")}
     if may_have_open_signs(network):

@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.density import (
     has_fitted_faces,
     has_fitted_thickness,
     has_measured_volume,
+    recall_from_table,
     sampling_error,
     searched_volume,
     shows_thickness,
@@ -126,6 +127,8 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
     if np.isfinite(density):
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
             source = "set"
+        elif recall_from_table(network, "thickness"):
+            source = "as saved"
         elif has_fitted_thickness(network) or thickness_by_network(network):
             source = "between the fitted surfaces" if has_fitted_faces(network) else U_NET_FACES
         elif thickness_by_texture(network):

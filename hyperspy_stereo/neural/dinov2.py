@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 from typing import Any
@@ -39,6 +40,10 @@ REMEDIES = (
 
 _encoders: dict[str, Encoder] = {}  # by device
 _loading = Lock()  # images are read in threads, and share one model
+
+
+class MissingModelError(ValueError):
+    """The model cannot be loaded, so that no further image need try."""
 
 
 class Encoder:
@@ -109,7 +114,6 @@ def load_encoder(device: str = "cpu", folder: str | os.PathLike | None = None) -
     with _loading:
         if folder is not None or device not in _encoders:
             file = _find_file(folder)
-            _check_file(file)
         if device not in _encoders:
             with announce("Loading DINOv2"):
                 _encoders[device] = Encoder(file, device)
@@ -117,22 +121,28 @@ def load_encoder(device: str = "cpu", folder: str | os.PathLike | None = None) -
 
 
 def _find_file(folder: str | os.PathLike | None) -> Path:
+    """Return a file that is checked to contain the model."""
     from huggingface_hub import hf_hub_download, try_to_load_from_cache
 
     if folder is None and not is_switched_off():
         folder = os.environ.get(VARIABLE)
     if folder:
-        return Path(folder).expanduser() / FILE
+        return _check_file(Path(folder).expanduser() / FILE)
     if isinstance(cached := try_to_load_from_cache(MODEL, FILE), str):
-        return Path(cached)
+        with suppress(MissingModelError):  # a damaged file is fetched again
+            return _check_file(Path(cached))
     try:
-        return Path(hf_hub_download(MODEL, FILE))  # which shows its progress
+        file = hf_hub_download(MODEL, FILE, force_download=isinstance(cached, str))
     except Exception as error:  # the hub and its HTTP client each have their own
         reason = str(error).partition("\n")[0]
-        raise ValueError(f"{MODEL} could not be downloaded ({reason}). {REMEDIES}") from error
+        fact = f"{MODEL} could not be downloaded ({reason})."
+        if isinstance(cached, str):
+            fact += " Its copy in the cache of Hugging Face is damaged: delete that."
+        raise MissingModelError(f"{fact} {REMEDIES}") from error
+    return _check_file(Path(file))
 
 
-def _check_file(file: Path) -> None:
+def _check_file(file: Path) -> Path:
     from safetensors import SafetensorError
     from safetensors.numpy import load_file
 
@@ -141,11 +151,12 @@ def _check_file(file: Path) -> None:
             hashlib.sha256(tensor.data).digest() for tensor in load_file(file).values()
         )
     except (OSError, SafetensorError, TypeError) as error:
-        raise ValueError(f"{file} cannot be read ({error}). {REMEDIES}") from error
+        raise MissingModelError(f"{file} cannot be read ({error}). {REMEDIES}") from error
     if hashlib.sha256(b"".join(digests)).hexdigest() != CHECKSUM:
-        raise ValueError(
+        raise MissingModelError(
             f"{file} is damaged or another model: its checksum is not that of {MODEL}. {REMEDIES}"
         )
+    return file
 
 
 def _read_model(file: Path) -> Any:

@@ -1,5 +1,6 @@
 """The images of a study are checked one after another, by the mouse and by keys."""
 
+import time
 from pathlib import Path
 
 import numpy as np
@@ -7,6 +8,7 @@ from headless_chromium import settled
 from inspector_page import IMAGE, LAPTOP, on_screen, press, type_key, wait_for_text
 from served_lab import printed, run
 
+from hyperspy_stereo.widgets.single_image.study_editor import MIN_SEEN_SECONDS
 from tests.study.conftest import SIDE_PX
 
 STUDY = f"""
@@ -38,11 +40,76 @@ def test_a_click_changes_the_specimen_and_a_key_opens_the_next_image(lab, browse
     wait_for_text(page, "checked images: 1 of 3")
 
     for place in (2, 3):
+        time.sleep(MIN_SEEN_SECONDS)
         type_key(page, "n")
         wait_for_text(page, f"Image {place} of 3")
         page.until(f"{IMAGE}?.clientWidth > 300")
         settled(page, page.box(IMAGE), pictures / "study_editor.png")
     assert printed(page, 2) == [n_lines - 1, 2]
     assert page.ask("document.querySelectorAll('.jupyter-matplotlib-canvas-div').length") == 1
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
+
+
+SLOW_STUDY = STUDY.replace("foils", "slow").replace('"corrections"', '"slow corrections"')
+SLOW_STUDY = (
+    SLOW_STUDY.removesuffix("stepper\n")
+    + """
+import time
+open_editor = study._open_editor
+study._open_editor = lambda name: time.sleep(2.5) or open_editor(name)
+stepper
+"""
+)
+WHOLE = "document.querySelector('.stereo-stepper')"
+CHOOSE_FIRST = f"""(list => {{
+    document.activeElement.blur();
+    list.selectedIndex = 0;
+    return list.dispatchEvent(new Event("change", {{ bubbles: true }}));
+}})({WHOLE}.querySelector("select"))"""
+CHECKS = "print(json.dumps([study.images().checked.sum().item(), int(study.images().lines.sum())]))"
+
+
+def test_no_input_counts_while_an_image_opens(lab, browser, pictures):
+    def wait_for_image(place):
+        wait_for_text(page, f"Image {place} of 3")
+        page.until(f"{IMAGE}?.clientWidth > 300 && !document.querySelector('.stereo-waiting')")
+        settled(page, page.box(IMAGE))
+        time.sleep(MIN_SEEN_SECONDS)
+
+    page = browser.page(LAPTOP)
+    lab.open(page, [SLOW_STUDY, ON_LINE, CHECKS], "slow_study.ipynb")
+    run(page, 0, 180)
+    wait_for_image(1)
+    _, n_lines = printed(page, 2)
+
+    x, y = on_screen(page, IMAGE)
+    page.send("Input.dispatchMouseEvent", type="mouseMoved", x=x, y=y)  # and no click
+    for key in "nnzb":
+        type_key(page, key)
+    wait_for_image(2)
+    assert printed(page, 2) == [1, n_lines]
+    assert page.ask("document.querySelectorAll('.jp-Cell').length") == 3
+
+    on_line = (np.array(printed(page, 1)) + 0.5) / SIDE_PX
+    line = on_screen(page, IMAGE, on_line)
+    press(page, "Checked, next (N)")
+    press(page, "Checked, next (N)")
+    page.click(line)
+    wait_for_image(3)
+    assert printed(page, 2) == [2, n_lines]
+
+    press(page, "Checked, next (N)")
+    wait_for_text(page, "All images are checked")
+    settled(page, page.box(WHOLE), pictures / "study_editor_done.png")
+    for kind in ("keyDown", "keyUp"):  # Ctrl+Z
+        page.send("Input.dispatchKeyEvent", type=kind, key="z", modifiers=2)
+    wait_for_text(page, "checked images: 2 of 3")
+
+    page.ask(CHOOSE_FIRST)
+    wait_for_image(1)
+    page.send("Input.dispatchMouseEvent", type="mouseMoved", x=5, y=5)
+    type_key(page, "b")
+    wait_for_image(3)
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()

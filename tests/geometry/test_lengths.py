@@ -53,6 +53,12 @@ def test_a_bare_error_in_another_unit_is_refused():
         as_foil_thickness("150 nm", 20, "µm")
 
 
+def test_a_quantity_is_read_however_it_prints():
+    registry = pint.UnitRegistry()
+    registry.formatter.default_format = "~L"
+    assert as_length(registry.Quantity(0.15, "um"), "thickness", "nm") == 150
+
+
 def test_results_and_images_take_lengths_with_units():
     network = DislocationNetwork([[0, 0, 0], [0.3, 0, 0.1]], [0, 0], units="µm", pixel_size=0.002)
     assert network.set_foil_thickness("150 nm", "20 nm").foil_thickness_error == 0.02

@@ -262,6 +262,14 @@ def test_lines_of_an_edited_table_keep_their_labels_at_other_depths(tmp_path):
     assert "edited.csv" in edited.metadata.Stereo.edits[0]
 
 
+def test_a_table_that_nobody_has_edited_keeps_its_density(tmp_path):
+    first = whole_network()
+    loaded = DislocationNetwork.load(first.save(tmp_path / "lines.csv"))
+    for name in ("density", "density_error", "foil_thickness"):
+        assert getattr(loaded, name) == pytest.approx(getattr(first, name))
+    assert np.isnan(loaded.set_foil_thickness(2 * first.foil_thickness).density)
+
+
 def test_a_reversed_line_loses_its_vector_and_a_sorted_table_is_refused(tmp_path):
     first = whole_network()
     with pytest.warns(UserWarning, match="Line 0 of edited.csv .* no Burgers vector"):

@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import Micrograph, measure_study
+from hyperspy_stereo.series.study import memo
 
 SIDE_PX, PIXEL_NM = 128, 2.0
 N_LINES = {"annealed": (2, 3, 2), "rolled": (6, 5, 6)}
@@ -42,3 +43,11 @@ def measure(tmp_path_factory):
         return measure_study(images, **defaults | options)
 
     return call
+
+
+@pytest.fixture(autouse=True)
+def without_earlier_corrections(request):
+    """The tests of a file share their images, but not where their corrections are."""
+    if "folder" in request.fixturenames:
+        for path in request.getfixturevalue("folder").rglob(memo.NAME):
+            path.unlink()

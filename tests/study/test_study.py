@@ -7,15 +7,17 @@ import hyperspy.api as hs
 import numpy as np
 import pandas as pd
 import pytest
-from openpyxl import load_workbook
+from openpyxl import Workbook, load_workbook
 from roifile import roiread, roiwrite
 
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.lines.projected.pooling import Mean
+from hyperspy_stereo.neural import dinov2
 from hyperspy_stereo.series.study.images import Measurer
 from hyperspy_stereo.series.study.notes import list_entries
 from hyperspy_stereo.series.study.statistics import estimate_factor
+from tests.study.conftest import draw_image
 
 pytestmark = pytest.mark.slow
 PER_LINE = 4 / np.pi / (256e-9 * 100e-9)  # the density of one line across 256 nm, in 100 nm
@@ -71,7 +73,70 @@ def test_a_file_that_fails_is_listed_and_the_others_go_on(measure, notes, tmp_pa
     status = study.images().status
     assert "no pixel size" in status["bare.hspy"] and "no file" in status["gone.hspy"]
     assert study.specimens().density.equals(measure(notes).specimens().density)
-    assert "cut.hspy" in study.report(tmp_path / "study.html").read_text("utf-8")
+    report = study.report(tmp_path / "study.html").read_text("utf-8")
+    assert "cut.hspy" in report and tmp_path.name not in report + "".join(status)
+    assert ">nan<" not in report and "area um2" not in report
+
+
+def test_one_picture_under_two_specimens_is_refused(measure, notes, tmp_path):
+    copy = notes[:1].assign(file=shutil.copy(notes.file[0], tmp_path / "c.hspy"), specimen="rolled")
+    with pytest.raises(ValueError, match=r"a0\.hspy of annealed and c\.hspy .* same picture"):
+        measure(pd.concat([notes, copy]))
+
+
+@pytest.mark.parametrize("blank", [0, 255])
+def test_areas_of_a_film_with_cleared_surroundings_stay_apart(measure, tmp_path, blank):
+    for number in range(3):
+        image = draw_image(2, number)
+        image[:44] = image[84:] = blank
+        Micrograph(image, pixel_size=2).save(tmp_path / f"{number}.hspy")
+    shutil.copy(tmp_path / "0.hspy", tmp_path / "copy.hspy")
+    assert measure(tmp_path, thickness=100).specimens().areas.tolist() == [3]
+
+
+def test_images_in_deeper_folders_belong_to_their_specimen(measure, folder, tmp_path):
+    root = shutil.copytree(folder, tmp_path / "images")
+    (root / "rolled/day 2").mkdir()
+    (root / "rolled/r1.hspy").rename(root / "rolled/day 2/r1.hspy")
+    assert measure(root, thickness=100).specimens().images.to_dict() == {"annealed": 3, "rolled": 3}
+
+
+@pytest.mark.filterwarnings("ignore:1 of 6 images")
+def test_a_pixel_size_overrules_a_file_only_if_it_is_called_true(measure, notes):
+    plain, sizes = measure(notes).images().density, [4, 2, 2, None, None, None]
+    images = measure(notes.assign(**{"pixel size": sizes})).images()
+    assert "2 nm, and the notes have 4 nm" in images.status.iloc[0]
+    np.testing.assert_allclose(images.density[1:], plain[1:])
+    study = measure(notes.assign(**{"true pixel size": sizes}))
+    assert study.images().density.iloc[0] == pytest.approx(plain.iloc[0] / 2)
+
+
+def test_a_cache_that_cannot_be_written_costs_no_density(measure, notes, tmp_path):
+    (tmp_path / "file").touch()
+    study = measure(notes, cache=tmp_path / "file/cache")
+    assert study.images().density.equals(measure(notes).images().density)
+    assert study["a0.hspy"].picture is not None
+
+
+def test_the_cache_knows_whether_the_model_was_switched_off(measure, notes, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv(dinov2.VARIABLE, dinov2.NO_MODEL)
+        assert "detector-lines-2" in measure(notes[:1], detection={}).methods
+    assert "detector-lines-3" in measure(notes[:1], detection={}).methods
+
+
+def test_a_model_that_is_missing_is_asked_for_once(measure, notes, tmp_path, monkeypatch):
+    attempts = []
+
+    def fail(folder):
+        attempts.append(folder)
+        raise dinov2.MissingModelError("There is no model.")
+
+    monkeypatch.setattr(dinov2, "_encoders", {})
+    monkeypatch.setattr(dinov2, "_find_file", fail)
+    with pytest.warns(UserWarning, match="6 of 6 images have failed"):
+        study = measure(notes, detection={}, cache=tmp_path)
+    assert len(attempts) == 1 and set(study.images().status) == {"There is no model."}
 
 
 def test_without_a_thickness_there_is_no_density(measure, folder):
@@ -106,8 +171,8 @@ def test_only_what_has_changed_is_computed_again(measure, notes, tmp_path, monke
     monkeypatch.setattr(Measurer, "detect", lambda *args: detected.append(args[1]) or detect(*args))
     np.testing.assert_allclose(measure(notes.assign(thickness=200)).images().density, first / 2)
     assert not detected
-    shutil.copy(notes.file[5], notes.file[0])
-    assert measure(notes).images().density.iloc[0] == pytest.approx(first.iloc[5])
+    shutil.copy(notes.file[1], notes.file[0])
+    assert measure(notes).images().density.iloc[0] == pytest.approx(first.iloc[1])
     assert [entry.name for entry in detected] == ["a0.hspy"]
 
 
@@ -137,13 +202,14 @@ def test_rois_that_were_changed_in_imagej_are_read_back(measure, notes, tmp_path
     change = again.images().lines - study.images().lines
     assert change[change != 0].to_dict() == {"r1.hspy": -1}
     assert again.images().checked.sum() == 1
-    with pytest.raises(ValueError, match="not replaced"):
-        study.save(folder)
+    study.save(folder)
+    assert len(roiread(folder / "r1_hspy.zip")) == len(rois) - 1
     assert len(zipfile.ZipFile(study.save(tmp_path / "fiji.zip")).namelist()) == 12
 
 
+@pytest.mark.filterwarnings("ignore:Glyph")
 def test_a_users_text_stays_text_in_the_workbook_and_the_report(measure, notes, tmp_path):
-    study = measure(notes.assign(specimen=["=1+1"] * 3 + ["<b id=x>$"] * 3))
+    study = measure(notes.assign(specimen=["=1+1"] * 3 + ["<b id=x>\v$"] * 3))
     sheets = pd.read_excel(study.save(tmp_path / "study.xlsx"), sheet_name=None)
     assert load_workbook(tmp_path / "study.xlsx")["specimens"]["A2"].data_type == "s"
     assert sheets["specimens"].specimen[0] == "=1+1"
@@ -191,12 +257,15 @@ def test_the_interval_covers_a_true_ratio_of_scattered_areas():
     assert 0.93 < np.mean(np.abs(misses) < widths) < 0.98
 
 
+@pytest.mark.filterwarnings("ignore:The columns")
 @pytest.mark.parametrize(
     "text",
     [
         "file,specimen,thickness,thickness error\na.tif,Rolled,150,15\nb.tif,rolled ,150,15\n",
         "My foils\n\nImage;Sample;t (µm);± (µm)\nA.TIF;Rolled;0,15;0,015\nb;ROLLED;0,15;0,015\n",
         "file\tspecimen\tthickness\na.tif\tRolled\t150 ± 15 nm\nb.tif\tRolled\t0.15 +/- 0.015 µm\n",
+        "file,specimen,error,t\na.tif,Rolled,10%,150\nb.tif,Rolled,15,150\n",
+        "file,specimen,T,t (h),σ,thickness\na.tif,Rolled,600,9,80,150±10%\nb,Rolled,25,9,,150±15",
     ],
 )
 def test_notes_as_people_type_them(text, tmp_path):
@@ -225,3 +294,26 @@ def test_notes_that_could_be_misread_are_refused(rows, message, tmp_path):
     (tmp_path / "notes.csv").write_text(f"file,specimen,thickness,error\n{rows}\n", "utf-8")
     with pytest.raises(ValueError, match=message):
         list_entries(tmp_path, None, None, None)
+
+
+@pytest.mark.filterwarnings("ignore:The columns")
+@pytest.mark.parametrize(
+    "heading", ["T", "t", "T (°C)", "T [K]", "t (h)", "step", "σ (MPa)", "sigma"]
+)
+def test_a_symbol_of_a_logbook_is_no_length(heading, tmp_path):
+    (tmp_path / "notes.csv").write_text(f"file,specimen,{heading}\na.tif,x,60\n", "utf-8")
+    (entry,) = list_entries(tmp_path, "150 nm", None, None)
+    assert (entry.row.thickness, entry.row.thickness_error, entry.row.pixel) == (150, 0, None)
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [(0.2, "0%"), (0.2, "0.0 %"), (20, '0"%"'), (0.03, '0.00" µm"'), (30, "0.0")],
+)
+def test_a_cell_of_a_workbook_has_the_unit_that_it_shows(value, shown, tmp_path):
+    workbook = Workbook()
+    workbook.active.append(["file", "specimen", "thickness", "thickness error"])
+    workbook.active.append(["a.tif", "x", 150, value])
+    workbook.active["D2"].number_format = shown
+    workbook.save(tmp_path / "notes.xlsx")
+    assert list_entries(tmp_path, None, None, None)[0].row.thickness_error == pytest.approx(30)

@@ -57,6 +57,8 @@ def test_what_decides_no_thickness_is_refused(pattern):
     ):
         with pytest.raises(ValueError, match=message):
             fit_thickness(image, "Al", G, 200)
+    with pytest.raises(ValueError, match="extinction distance"):
+        fit_thickness(pattern, "Al", (2, 0, 0), 200)
     with pytest.raises(ValueError, match="beam_energy=200"):
         fit_thickness(pattern, "Al", G)
     calibrated = hs.signals.Signal2D(pattern)
@@ -82,6 +84,44 @@ def test_a_map_of_eels_is_placed_by_its_axes(maps):
         maps.measure(thickness=eels / 100)
     with pytest.raises(ValueError, match="another shape"):
         maps.measure(thickness=WEDGE_NM.T)
+
+
+def as_signal(values, scale=10, quantity=""):
+    signal = hs.signals.Signal2D(values, metadata={"Signal": {"quantity": quantity}})
+    signal.axes_manager.signal_axes.set(scale=scale, units="nm")
+    return signal
+
+
+def test_what_a_map_has_not_measured_is_no_thickness(maps):
+    spiked, stopped = WEDGE_NM.copy(), WEDGE_NM.copy()
+    spiked[::6, 2::7], stopped[12:] = 1e4, 0
+    masked = np.ma.masked_greater(spiked, 1e3)
+    for thickness in (masked, masked.filled(0), as_signal(masked.filled(-1)).as_lazy()):
+        assert maps.measure(thickness).thickness == pytest.approx(0.150, rel=0.01)
+    with pytest.raises(ValueError, match="covers only 60%"):
+        maps.measure(stopped)
+
+
+def test_a_map_that_is_not_under_the_image_is_refused(maps):
+    with pytest.raises(ValueError, match="larger than the image"):
+        maps.measure(as_signal(WEDGE_NM, scale=1000))
+    with pytest.raises(ValueError, match="covers only"):
+        maps.measure(as_signal(np.tile(WEDGE_NM, 2)).isig[20:60, :])
+
+
+@pytest.mark.parametrize("quantity", ["Thickness [Å]", "t (Angstrom)", "thickness in Å", "t / Å"])
+def test_a_map_has_the_unit_of_its_quantity(maps, quantity):
+    thickness = as_signal(10 * WEDGE_NM, quantity=quantity)
+    assert maps.measure(thickness).thickness == pytest.approx(0.150, rel=0.01)
+
+
+@pytest.mark.parametrize(
+    ("thickness", "error"),
+    [("150 µm", 0), ("0.15 nm", 0), ("0.15 µm", 0.02), ("1500 Å", 100), (150, 0.2)],
+)
+def test_a_mistyped_or_forgotten_unit_is_refused(maps, thickness, error):
+    with pytest.raises(ValueError, match="unit"):
+        maps.measure(thickness, error, pixel_size="2 nm")
 
 
 def test_the_invisible_lines_are_added_for_a_crystal_and_its_g(maps):

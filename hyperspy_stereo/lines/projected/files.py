@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-FORMAT, VERSION = "hyperspy_stereo projected lines", 2
+FORMAT, VERSION = "hyperspy_stereo projected lines", 3  # 2 had no map of the thickness
 LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
 # Version 1 lacks these:
@@ -69,7 +69,8 @@ def read_archive(path: str | Path, with_picture: bool = True) -> dict[str, Any]:
             names = archive.keys() & {"origin", "signs"}
             axes: dict[str, Any] = {name: tuple(archive[name].tolist()) for name in names}
             picture = Picture(archive["grey"], archive["is_valid"], *sizes)
-            fields["picture"] = picture._replace(all_pixels=archive.get("all_pixels"), **axes)
+            maps = {name: archive[name] for name in archive.keys() & {"all_pixels", "thickness"}}
+            fields["picture"] = picture._replace(**maps, **axes)
         return fields
 
 

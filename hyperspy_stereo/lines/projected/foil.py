@@ -9,7 +9,13 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.files.cells import read_indices
-from hyperspy_stereo.geometry.lengths import FOIL_LIMITS_NM, as_foil_thickness, as_length
+from hyperspy_stereo.geometry.lengths import (
+    FOIL_LIMITS_NM,
+    as_foil_thickness,
+    as_length,
+    has_unit,
+    split_length,
+)
 from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.lines.density import MIN_VISIBLE_FRACTION
 from hyperspy_stereo.lines.projected.picture import Picture
@@ -19,6 +25,9 @@ MAX_FIELD_DIFFERENCE = 0.05  # relative, between the sides of a map and of its i
 MIN_MAPPED_FRACTION = 0.9  # of the valid area, which must have a thickness
 MIN_MAP_NM = 8.0  # of the median; less is a thickness in mean free paths, or in µm
 
+MIN_RELATIVE_ERROR = 0.0025  # of a thickness; a smaller error was typed in another unit
+UNIT_OF_QUANTITY = re.compile(r"(?:[(\[/,]|\bin\b)\s*(?:in )?([^\W\d]+)\s*(?:[)\]]|$)")
+
 
 class Thickness:
     """The thickness of a foil under a `picture`, and its error, both in some `units`.
@@ -27,32 +36,55 @@ class Thickness:
     """
 
     def __init__(self, thickness: Any, error: Any, units: str, picture: Picture | None) -> None:
-        self._map: np.ndarray | None = None
+        self.map: np.ndarray | None = None  # on the pixels of the picture
         self._mean = self._error = np.nan
         if hasattr(thickness, "extinction_distance"):
             thickness, error = f"{thickness.thickness} nm", error or f"{thickness.error} nm"
         if is_map(thickness):
             assert picture is not None
-            self._map = _resample_map(thickness, units, picture)
-            thickness = f"{self._average(picture.is_valid)} {units}"
+            self.map = _resample_map(thickness, units, picture)
+            thickness = f"{average_map(self.map, picture.is_valid)} {units}"
         if thickness is not None:
-            typed = as_foil_thickness(thickness, error, units)
+            typed = read_thickness(thickness, error, units)
             self._mean, self._error = check_thickness(*typed, units)
 
     def over(self, is_valid: np.ndarray | None = None) -> tuple[float, float]:
         """Return the mean and its error in the valid pixels of the picture; NaN if not given."""
-        is_even = self._map is None or is_valid is None
-        return self._mean if is_even else self._average(is_valid), self._error
+        if self.map is None or is_valid is None:
+            return self._mean, self._error
+        return average_map(self.map, is_valid), self._error
 
-    def _average(self, is_valid: Any) -> float:
-        assert self._map is not None
-        values = self._map[is_valid]
-        if (fraction := np.isfinite(values).mean()) < MIN_MAPPED_FRACTION:
-            raise ValueError(
-                f"The map of the thickness covers only {fraction:.0%} of the valid area. Measure "
-                "the part that it covers, by roi."
-            )
-        return float(np.nanmean(values))
+
+def read_thickness(thickness: Any, error: Any, units: str) -> tuple[float, float]:
+    """Return a typed thickness and its error in some `units`; refuse a slip in either unit.
+
+    Lines in space show their own depths, but nothing in one image would contradict such a slip.
+    """
+    value, sigma = as_foil_thickness(thickness, error, units)
+    if units not in METRES or value <= 0:
+        return value, sigma
+    if not FOIL_LIMITS_NM[0] <= value * METRES[units] / METRES["nm"] <= FOIL_LIMITS_NM[1]:
+        raise ValueError(f"The thickness is {thickness}, which no foil has: check its unit.")
+    has_other_unit = has_unit(thickness) and split_length(thickness, "The thickness")[1] != units
+    is_ambiguous = has_other_unit and not has_unit(error)
+    if sigma > 0 and (is_ambiguous or sigma < MIN_RELATIVE_ERROR * value):
+        raise ValueError(
+            f"The thickness of {value:g} {units} would have an error of {sigma:g} {units}. Give "
+            'the unit of the error, such as "20 nm".'
+        )
+    return value, sigma
+
+
+def average_map(thickness: np.ndarray, is_valid: np.ndarray) -> float:
+    """Return the mean of a map of the thickness in a mask, nearly all of which it must cover."""
+    values = thickness[is_valid]
+    if (fraction := np.isfinite(values).mean()) < MIN_MAPPED_FRACTION:
+        raise ValueError(
+            f"The map of the thickness covers only {fraction:.0%} of the valid area, without its "
+            "zeros and gaps. Measure the part that it covers, by roi. If its axes misplace a map "
+            "that shows the field of the image, give its .data in nm."
+        )
+    return float(np.nanmean(values, dtype=float))
 
 
 def is_map(thickness: Any) -> bool:
@@ -62,7 +94,7 @@ def is_map(thickness: Any) -> bool:
 
 def _resample_map(thickness: Any, units: str, picture: Picture) -> np.ndarray:
     """Return a map in some `units` on the pixels of a picture; NaN where it has no value."""
-    values = _read_map(thickness, units)
+    values = _read_map(thickness, units).astype(np.float32)
     step = picture.binning * picture.pixel_size
     sides = step * np.array(picture.grey.shape)
     axes = _list_axes(thickness) if hasattr(thickness, "axes_manager") else []
@@ -70,12 +102,18 @@ def _resample_map(thickness: Any, units: str, picture: Picture) -> np.ndarray:
     indices = [size * each - 0.5 for size, each in zip(values.shape, centres, strict=True)]
     if axes and all(length_name(axis.units) for axis in axes):
         factors = [METRES[length_name(axis.units) or ""] / METRES[units] for axis in axes]
-        map_sides = np.abs([axis.scale * axis.size for axis in axes]) * factors
-        if not np.allclose(map_sides, sides, rtol=MAX_FIELD_DIFFERENCE):  # its axes place it
-            for n, (axis, factor) in enumerate(zip(axes, factors, strict=True)):
-                from_first = sides[n] * centres[n] - picture.pixel_size / 2
-                positions = picture.origin[1 - n] + picture.signs[1 - n] * from_first
-                indices[n] = (positions / factor - axis.offset) / axis.scale
+        for n, (axis, factor) in enumerate(zip(axes, factors, strict=True)):
+            if abs(axis.scale) * factor > sides[n]:
+                raise ValueError(
+                    f"One pixel of the map of the thickness, {abs(axis.scale):g} {axis.units}, is "
+                    "larger than the image. Calibrate the map, or give the thickness as a length."
+                )
+            from_first = sides[n] * centres[n] - picture.pixel_size / 2
+            positions = picture.origin[1 - n] + picture.signs[1 - n] * from_first
+            by_axes = (positions / factor - axis.offset) / axis.scale
+            # A map of the same field fills it, whether its axes count from centres or corners.
+            if np.abs(by_axes - indices[n]).max() > MAX_FIELD_DIFFERENCE * axis.size + 0.5:
+                indices[n] = by_axes
     elif not np.isclose(np.divide(*values.shape), np.divide(*sides), rtol=MAX_FIELD_DIFFERENCE):
         raise ValueError(
             f"The map of the thickness has {values.shape[::-1]} px and no pixel size, so it must "
@@ -95,15 +133,18 @@ def _read_map(thickness: Any, units: str) -> np.ndarray:
     unit = "nm"
     if hasattr(thickness, "axes_manager"):
         quantity = str(thickness.metadata.get_item("Signal.quantity", ""))
-        named = (length_name(word) for word in re.findall(r"\((.*?)\)", quantity))
+        named = (length_name(word) for word in UNIT_OF_QUANTITY.findall(quantity))
         unit, thickness = next(filter(None, named), unit), thickness.data
     elif hasattr(thickness, "m_as"):
         thickness = thickness.m_as(unit)
-    values = np.squeeze(np.asarray(thickness, float))
+    if hasattr(thickness, "compute"):
+        thickness = thickness.compute()
+    values = np.squeeze(np.ma.filled(np.ma.asarray(thickness, float), np.nan))
     if values.ndim != 2:
         raise ValueError(f"A map of the thickness has two axes; this has the shape {values.shape}.")
-    values = np.where(np.isfinite(values), values.clip(0), np.nan)
-    median_nm = np.nanmedian(values[values != 0]) * METRES[unit] / METRES["nm"]
+    # A scan that was stopped leaves zeros, and so does a fit that has failed.
+    values = np.where(np.isfinite(values) & (values > 0), values, np.nan)
+    median_nm = np.nanmedian(values) * METRES[unit] / METRES["nm"]
     if not MIN_MAP_NM < median_nm < FOIL_LIMITS_NM[1]:
         raise ValueError(
             f"The map of the thickness has a median of {median_nm:.3g} nm, which no foil has. Give "

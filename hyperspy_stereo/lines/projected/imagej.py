@@ -3,23 +3,33 @@
 from __future__ import annotations
 
 import zipfile
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
 import tifffile
-from roifile import ROI_TYPE, ImagejRoi, roiread, roiwrite
+from roifile import ROI_TYPE, ImagejRoi, roiwrite
 from skimage.measure import find_contours
 
 from hyperspy_stereo.files import kinds
-from hyperspy_stereo.files.paths import path_to_read, whole_file
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.geometry.polygon import fill_polygon
 from hyperspy_stereo.geometry.polyline import arc_length, runs
 from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.lines.projected.foil import average_map
 from hyperspy_stereo.lines.projected.length_errors import assess_lines
 from hyperspy_stereo.lines.projected.picture import Picture
+from hyperspy_stereo.lines.projected.roi_files import (
+    AREA_NAME,
+    CENTRE_PX,
+    Origin,
+    RoiFile,
+    digest_corrections,
+    digest_shapes,
+    shorten_fingerprint,
+)
+from hyperspy_stereo.lines.projected.wording import CONFIRMATION, FROM_IMAGEJ
 from hyperspy_stereo.neural.tiles import unbinned
 from hyperspy_stereo.runtime.doubt_records import drop_doubts
 from hyperspy_stereo.runtime.doubts import DoubtCode
@@ -28,12 +38,9 @@ from hyperspy_stereo.runtime.units import MICROMETRE
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-AREA_NAME = "valid area"
-LINE_TYPES = (ROI_TYPE.LINE, ROI_TYPE.POLYLINE, ROI_TYPE.FREELINE)
 LINE_COLOUR, AREA_COLOUR = b"\xff\xe6\x9f\x00", b"\xff\x00\x9e\x73"  # opacity, red, green, blue
 MOVE_TO, LINE_TO, CLOSE = 0, 1, 4  # the steps of a composite outline
 IMAGEJ_UNITS = {MICROMETRE: "micron", "px": "pixel"}
-CENTRE_PX = 0.5  # ImageJ counts an area from the corner of a pixel, and a line from its centre
 MAX_ROUNDING_PX = 0.01
 
 
@@ -86,7 +93,18 @@ def _list_rois(result: ProjectedLines) -> list[ImagejRoi]:
         roi = ImagejRoi.frompoints(line.astype(float), name=f"line {number}")
         roi.roitype, roi.stroke_color = ROI_TYPE.POLYLINE, LINE_COLOUR
         rois.append(roi)
-    return [*rois, _outline_area(picture.is_valid)]
+    rois.append(_outline_area(picture.is_valid))
+    assert result.picture is not None
+    origin = Origin(
+        image=shorten_fingerprint(result.picture.take_fingerprint()),
+        shapes=digest_shapes(rois),
+        corrections=digest_corrections(result._edits),
+        earlier_shapes=result.provenance.get("Stereo", {}).get("roi_shapes", "none"),
+        is_checked=result.is_checked,
+    )
+    for roi in rois:
+        roi.properties = origin.to_properties()
+    return rois
 
 
 def _outline_area(is_valid: np.ndarray) -> ImagejRoi:
@@ -112,55 +130,43 @@ def _outline_area(is_valid: np.ndarray) -> ImagejRoi:
     )
 
 
-def apply_rois(result: ProjectedLines, path: str | Path) -> ProjectedLines:
+def apply_rois(result: ProjectedLines, rois: RoiFile) -> ProjectedLines:
     """See `ProjectedLines.with_rois`."""
-    path, _ = path_to_read(path, (".zip", ".roi", ".tif", ".tiff"))
     picture = _picture_of(result)
-    drawn, is_valid = _read_rois(path, picture)
-    lines = [part for line in drawn for part in _clip(line, is_valid)]
-    has_same_area = np.array_equal(is_valid, picture.is_valid)
-    if has_same_area and _are_same(drawn, picture.to_pixels(result.lines)):
-        return result  # so it does not count as checked
-
     assert result.picture is not None
-    step = result.picture.binning
-    area = result.area if has_same_area else is_valid.sum() * picture.pixel_size**2
-    edits = [*result._edits, f"ImageJ: {path.name}"]
+    rois.check_image(result.picture)
+    if not rois.is_checked:
+        return result
+    drawn, is_valid = rois.list_lines(), rois.fill_area(picture.is_valid)
+    limits = np.array(is_valid.shape[::-1]) * 1.05
+    if not is_valid.any() or any((line > limits).any() for line in drawn):
+        raise ValueError(f"The ROIs of {rois.name} are not on this image of {is_valid.shape} px.")
+    has_same_area = np.array_equal(is_valid, picture.is_valid)
+    is_same = has_same_area and _are_same(drawn, picture.to_pixels(result.lines))
+    if is_same and (result.is_checked or rois.origin is None):
+        return result
+
+    edits = [*result._edits, CONFIRMATION if is_same else f"{FROM_IMAGEJ}{rois.name}"]
     stereo = result.provenance.get("Stereo", {}) | {"edits": edits}
+    stereo |= {"rois": rois.name, "roi_shapes": rois.shapes}
     drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
     working_pixel = stereo.get("Reconstruction", {}).get("working_pixel", 1.0)
+    lines = [part for line in drawn for part in _clip(line, is_valid)]
+    area = result.area if has_same_area else is_valid.sum() * picture.pixel_size**2
+    step, thickness_map = result.picture.binning, result.picture.thickness
+    is_valid = is_valid[::step, ::step]
     return replace(
         result,
         lines=picture.to_positions(lines),
         area=float(area),
+        thickness=result.thickness
+        if thickness_map is None
+        else average_map(thickness_map, is_valid),
         unsure_lines=[],
-        picture=result.picture._replace(is_valid=is_valid[::step, ::step]),
+        picture=result.picture._replace(is_valid=is_valid),
         provenance=result.provenance | {"Stereo": stereo},
         **assess_lines(lines, [], area / picture.pixel_size**2, working_pixel, picture.pixel_size),
     )
-
-
-def _read_rois(path: Path, picture: Picture) -> tuple[list[np.ndarray], np.ndarray]:
-    """Return the lines (n, 2) of a file in px, and its valid area or else that of the picture."""
-    with whole_file(path, "file with ROIs of ImageJ"):
-        rois = roiread(path)
-    lines, is_valid = [], picture.is_valid
-    for roi in rois if isinstance(rois, list) else [rois]:
-        paths = [np.asarray(each, float) for each in roi.coordinates(multi=True)]
-        if roi.roitype in LINE_TYPES:
-            lines += paths
-        elif roi.name.casefold() == AREA_NAME:
-            parts = [fill_polygon(each - CENTRE_PX, is_valid.shape) for each in paths]
-            is_valid = np.logical_xor.reduce(parts)
-        else:
-            raise ValueError(
-                f"The ROI {roi.name!r} of {path.name} is no line. Trace a loop with the segmented "
-                f"or the freehand line, and call the ROI of the area {AREA_NAME!r}."
-            )
-    limits = np.array(is_valid.shape[::-1]) * 1.05
-    if not is_valid.any() or any((line > limits).any() for line in lines):
-        raise ValueError(f"The ROIs of {path.name} are not on this image of {is_valid.shape} px.")
-    return lines, is_valid
 
 
 def _clip(line: np.ndarray, is_valid: np.ndarray) -> list[np.ndarray]:
@@ -173,7 +179,7 @@ def _clip(line: np.ndarray, is_valid: np.ndarray) -> list[np.ndarray]:
     return [points[part] for part in parts if len(part) > 1]
 
 
-def _are_same(first: list[np.ndarray], second: list[np.ndarray]) -> bool:
+def _are_same(first: Sequence[np.ndarray], second: Sequence[np.ndarray]) -> bool:
     return len(first) == len(second) and all(
         one.shape == other.shape and np.allclose(one, other, atol=MAX_ROUNDING_PX)
         for one, other in zip(first, second, strict=True)

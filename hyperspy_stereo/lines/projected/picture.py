@@ -6,13 +6,18 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
+from scipy import ndimage
 
+from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.grey_levels import to_grey_levels
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.neural.tiles import binned, unbinned
 
 MAX_PICTURE_PX = 1400  # along a side, beyond which the picture of a result is binned
 MIN_SAME_CORRELATION = 0.97  # of two parts of one image, each with its own stretch of contrast
+BLANK_PX = 7  # the side of a square of equal pixels, which noise does not leave
+EDGE_PX = 9  # beside a blank part, within which all images of that outline look alike
+MIN_SPECIMEN_FRACTION = 0.03
 
 
 class Picture(NamedTuple):
@@ -32,6 +37,8 @@ class Picture(NamedTuple):
         x and y of the first pixel, and whether they rise (1) or fall (-1) from it.
     all_pixels : (H, W) uint8 ndarray or None
         All pixels of an image that is binned, for the figure of a paper.
+    thickness : (h, w) ndarray or None
+        A map of the thickness on the pixels of `grey`, in the unit of the lines.
     """
 
     grey: np.ndarray
@@ -41,6 +48,7 @@ class Picture(NamedTuple):
     origin: tuple[float, float] = (0.0, 0.0)
     signs: tuple[float, float] = (1.0, 1.0)
     all_pixels: np.ndarray | None = None
+    thickness: np.ndarray | None = None
 
     @classmethod
     def of_image(cls, image: np.ndarray, is_valid: np.ndarray, pixel_size: float) -> Picture:
@@ -56,7 +64,14 @@ class Picture(NamedTuple):
         if self.all_pixels is None:
             return self
         is_valid = unbinned(self.is_valid, self.binning, self.all_pixels.shape)
-        return self._replace(grey=self.all_pixels, is_valid=is_valid, binning=1, all_pixels=None)
+        return Picture(self.all_pixels, is_valid, 1, self.pixel_size, self.origin, self.signs)
+
+    def take_fingerprint(self) -> str:
+        """Return a text for `is_same_image`, to which blank parts and their edges add nothing."""
+        is_blank = ndimage.morphological_gradient(self.grey, BLANK_PX) == 0
+        is_specimen = ~ndimage.maximum_filter(is_blank, BLANK_PX + 2 * EDGE_PX)
+        is_drawing = is_specimen.mean() < MIN_SPECIMEN_FRACTION  # which has no noise
+        return image_fingerprint(self.grey, None if is_drawing else is_specimen)
 
     def to_positions(self, lines: Sequence[np.ndarray]) -> list[np.ndarray]:
         """Return lines (n, 2) in px of the given image as positions on its axes."""

@@ -11,6 +11,7 @@ from hyperspy_stereo.runtime.summaries import format_with_error
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
+CONFIRMATION, FROM_IMAGEJ = "editor.confirm()", "ImageJ: "  # among the edits of a result
 ASSUMPTION = "if all Burgers vectors of a kind are equally frequent"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import zipfile
 from base64 import b64encode
+from collections import Counter
 from itertools import combinations
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +19,7 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.tables import write_workbook
 from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.lines.projected.roi_files import RoiFile
 from hyperspy_stereo.lines.projected.wording import ASSUMPTION
 from hyperspy_stereo.plotting.report.single_image import CAPTION, describe_detection
 from hyperspy_stereo.plotting.report.tables import table_html
@@ -26,6 +28,7 @@ from hyperspy_stereo.runtime.markup import html_paragraphs, html_table, png_addr
 from hyperspy_stereo.runtime.summaries import format_with_error
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.series.study import figures
+from hyperspy_stereo.series.study.corrections import OF_IMAGEJ, find_edits, list_roi_paths
 from hyperspy_stereo.series.study.statistics import NO_THICKNESS, UNSURE, Comparison
 
 if TYPE_CHECKING:
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
 MAX_PAIRED_SPECIMENS = 4  # more are compared only with the first
 MAX_LISTED_FAILURES = 5
 SHEET_IMAGES, SHEET_DPI = 6, 130
+HEADS = {"length_um": "length (µm)", "area_um2": "area (µm²)", "thickness_nm": "thickness (nm)"}
 PLOT_CAPTION = (
     "Each dot is one area. The error of a mean includes their scatter, the detection and the "
     "thickness; most of the last two cancels in a ratio."
@@ -58,13 +62,16 @@ def list_omissions(images: pd.DataFrame) -> list[str]:
     return texts
 
 
-def list_doubts(images: pd.DataFrame) -> list[str]:
+def list_doubts(images: pd.DataFrame, with_omissions: bool = True) -> list[str]:
     """Return all that a reader of a study must mind."""
-    texts = list_omissions(images)
+    texts = list_omissions(images) if with_omissions else []
     if len(unsure := images.index[images.status == UNSURE]):
         texts.append(f"Most lines are unsure in {', '.join(unsure)}. Check them in edit().")
-    if n_warned := (images.warnings != "").sum():
-        texts.append(f"The table of the images has warnings for {n_warned} of them.")
+    if len(warned := images.index[images.warnings != ""]):
+        names = ", ".join(
+            [*warned[:MAX_LISTED_FAILURES], *["…"] * (len(warned) > MAX_LISTED_FAILURES)]
+        )
+        texts.append(f"The table of the images has warnings for {len(warned)} of them: {names}.")
     return texts
 
 
@@ -91,6 +98,24 @@ def _compare_all(study: Study) -> list[Comparison]:
 def list_ratios(study: Study) -> list[tuple[str, str]]:
     """Return rows with the ratios of the specimens in words."""
     return [("ratio", str(comparison)) for comparison in _compare_all(study)]
+
+
+def list_corrections(study: Study) -> list[tuple[str, str]]:
+    """Return a row that says which corrections the densities include, if any."""
+    folders: Counter[str] = Counter()
+    for name in study._images.index[study._images.checked]:
+        entry = study._entries[name]
+        if study._find_rois(name):
+            folders["in ImageJ"] += 1
+        elif edits := find_edits(entry):
+            folders[f"in the folder {edits.parent.name}"] += 1
+    parts = [f"{count} image{'s' * (count != 1)} {place}" for place, count in folders.items()]
+    return [("corrections", f"used, of {' and of '.join(parts)}")] if parts else []
+
+
+def list_figures(study: Study) -> list[tuple[str, str]]:
+    """Return the rows of the card of a study, which the command prints too."""
+    return [*list_specimens(study), *list_ratios(study), *list_corrections(study)]
 
 
 def describe_methods(study: Study) -> str:
@@ -141,24 +166,33 @@ def write_report(study: Study, path: str | Path) -> Path:
     open_sections = {
         "Densities": _render_specimens(study)
         + html_paragraphs(map(str, _compare_all(study)))
+        + html_paragraphs(f"Corrections were {text}." for _, text in list_corrections(study))
         + html_paragraphs(list_doubts(study._images), "warning")
         + plot,
         "Methods": html_paragraphs([study.methods]),
         "The most doubtful images": Markup().join(sheets[:1]),
     }
     images = study.images().reset_index()
-    warned = images[["image", "warnings"]][images.warnings != ""]
-    for column in ("density", "density_error"):
-        images[column] /= 1e13
-    images = images.drop(columns="warnings").assign(checked=images.checked.map({True: "yes"}))
+    remarks = (images.status + " " + images.warnings).str.strip()
+    warned = [(name, text) for name, text in zip(images.image, remarks, strict=True) if text]
     folded = {
         "All other images": Markup().join(sheets[1:]),
-        "Table of the images": table_html(images, "", "Densities are in 10¹³ m⁻²."),
-        "Warnings": html_table("", warned.values.tolist()) if len(warned) else "",
+        "Table of the images": _render_images(images),
+        "Failures and warnings": html_table("", warned) if warned else "",
     }
     sources = [f"{len(images)} micrographs"]
     page = render("report", "Dislocation densities", "", sources, open_sections, folded)
     return write_file(path, page)
+
+
+def _render_images(images: pd.DataFrame) -> str:
+    table = images.drop(columns=["status", "warnings"]).assign(
+        density=images.density / 1e13,
+        density_error=images.density_error / 1e13,
+        lines=[f"{count:.0f}" if count >= 0 else "" for count in images.lines],
+        checked=images.checked.map({True: "yes"}),
+    )
+    return table_html(table.rename(columns=HEADS), "", "Densities are in 10¹³ m⁻².")
 
 
 def _render_specimens(study: Study) -> str:
@@ -183,7 +217,9 @@ def _render_sheet(study: Study, names: list[str]) -> Markup:
 def save_study(study: Study, path: Path, overwrite: bool) -> Path:
     """See `Study.save`."""
     if path.is_dir() or not path.suffix:
-        return _write_for_imagej(study, path, overwrite)
+        _write_for_imagej(study, path, overwrite)
+        study._adopt_folder(path, OF_IMAGEJ)
+        return path
     if path.suffix.lower() in (".tif", ".tiff"):
         raise ValueError('A study has a .tif for each image: give a folder, such as save("fiji").')
     path, suffix = path_to_write(path, (".xlsx", ".zip"), overwrite)
@@ -200,16 +236,18 @@ def save_study(study: Study, path: Path, overwrite: bool) -> Path:
     return path
 
 
-def _write_for_imagej(study: Study, folder: Path, overwrite: bool) -> Path:
+def _write_for_imagej(study: Study, folder: Path, overwrite: bool) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     names = study._rank_images()
     for name in study._follow(names, len(names)):
-        result, stem = study[name], study._entries[name].stem
-        result.save(folder / f"{stem}.tif", overwrite)
-        rois = folder / f"{stem}.zip"
-        if rois.absolute() != study._measurer.find_corrections(study._entries[name], ".zip"):
-            result.save(rois, overwrite)
-    return folder
+        entry, result = study._entries[name], study[name]
+        known = list_roi_paths(entry.with_folder(folder, OF_IMAGEJ))
+        for suffix, kind in ((".tif", kinds.OVERLAY_TIFF), (".zip", kinds.ROI_SET)):
+            path = folder.resolve() / f"{entry.stem}{suffix}"
+            # What a colleague has saved stays, and the next study reads it.
+            is_of_colleague = path in known and (RoiFile(path).is_changed or not kind.is_in(path))
+            if not is_of_colleague:
+                result.save(path, overwrite)
 
 
 def _list_sheets(study: Study) -> dict[str, pd.DataFrame]:

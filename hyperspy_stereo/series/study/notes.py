@@ -14,14 +14,13 @@ from natsort import natsorted
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.cells import plain_text
-from hyperspy_stereo.geometry.lengths import as_foil_thickness, as_length
-from hyperspy_stereo.lines.projected.foil import find_visible_fraction
+from hyperspy_stereo.geometry.lengths import as_length
+from hyperspy_stereo.lines.projected.foil import find_visible_fraction, read_thickness
 from hyperspy_stereo.series.reading.logbook.drafting import SUFFIXES, list_files
 from hyperspy_stereo.series.reading.sheets.notes_columns import STUDY_COLUMNS
 from hyperspy_stereo.series.reading.sheets.notes_files import find_notes, is_folder, is_table
 from hyperspy_stereo.series.reading.sheets.notes_table import NotesRow, read_notes_table
-
-MIN_RELATIVE_ERROR = 1e-3  # of a thickness; a smaller error was typed in another unit
+from hyperspy_stereo.series.study.memo import list_remembered
 
 
 @dataclass(frozen=True)
@@ -36,21 +35,39 @@ class Entry:
         Its notes, with a file, a specimen, and the defaults of the study.
     visible_fraction : float
         Of the Burgers vectors, under its g; NaN without a crystal or g.
+    corrections : tuple of Path
+        Where its corrections may be, the latest first: a ``.json``, or a ``.zip`` of ROIs.
     """
 
     name: str
     row: NotesRow
     visible_fraction: float = np.nan
+    corrections: tuple[Path, ...] = ()
 
     @property
     def stem(self) -> str:
         """The name of its files of corrections and for ImageJ, without their endings."""
         return self.name.replace("/", "_").replace(".", "_")
 
+    @property
+    def file(self) -> Path:
+        """The path of its file."""
+        return Path(self.row.file or "").absolute()
+
+    @property
+    def part(self) -> str:
+        """Which of the images in its file it is; empty for the only one."""
+        return " ".join(map(str, filter(None, [self.row.detector, self.row.frame])))
+
+    def with_folder(self, folder: Path, suffix: str) -> Entry:
+        """Return the entry with its file of some ending in a folder as its latest corrections."""
+        path = folder.resolve() / f"{self.stem}{suffix}"
+        return replace(self, corrections=(path, *(p for p in self.corrections if p != path)))
+
 
 def list_entries(source: Any, thickness: Any, thickness_error: Any, crystal: Any) -> list[Entry]:
     """Return the images of a folder or a table; the arguments stand in for empty cells."""
-    rows = _read_rows(source)
+    rows = _read_rows(source, has_thickness=thickness is not None)
     if not rows:
         raise ValueError(f"{source} contains no image. These are read: {', '.join(SUFFIXES)}.")
     rows = _spell_alike([replace(row, file=_find_image(row)) for row in rows])
@@ -68,18 +85,32 @@ def list_entries(source: Any, thickness: Any, thickness_error: Any, crystal: Any
     return [replace(entry, visible_fraction=fractions[entry.row.g]) for entry in entries]
 
 
-def _read_rows(source: Any) -> list[NotesRow]:
+def _read_rows(source: Any, has_thickness: bool) -> list[NotesRow]:
     if is_table(source):
-        return read_notes_table(source, known=STUDY_COLUMNS)
+        return read_notes_table(source, None, STUDY_COLUMNS, has_thickness)
     if not is_folder(source):
         raise ValueError(f"{source!r} is neither a folder, nor a table of notes, nor a DataFrame.")
     folder = Path(source).absolute()
     if notes := find_notes(folder):
-        return read_notes_table(notes, folder, STUDY_COLUMNS)
-    subfolders = (each for each in folder.iterdir() if is_folder(each) and each.name[0] != ".")
-    files = [file for each in [folder, *natsorted(subfolders)] for file in list_files(each)]
-    images = (file for file in files if not kinds.OVERLAY_TIFF.is_in(file))
-    return [NotesRow(file.name, file) for file in images]
+        return read_notes_table(notes, folder, STUDY_COLUMNS, has_thickness)
+    files = _list_images(folder)
+    of_corrections = {path.parent for file in files for path in list_remembered(file, "")}
+    rows = []
+    for file in files:
+        if file.parent == folder or file.parent.resolve() not in of_corrections:
+            specimen = folder if file.parent == folder else Path(file.relative_to(folder).parts[0])
+            rows.append(NotesRow(file.name, file, specimen=specimen.name))
+    return rows
+
+
+def _list_images(folder: Path) -> list[Path]:
+    """Return the images in a folder and in all below it, without those that a study has saved."""
+    images = [file for file in list_files(folder) if not kinds.OVERLAY_TIFF.is_in(file)]
+    for path in natsorted(folder.iterdir()):
+        is_circular = folder.resolve().is_relative_to(path.resolve())  # a link to above
+        if is_folder(path) and not path.name.startswith((".", "__MACOSX")) and not is_circular:
+            images += _list_images(path)
+    return images
 
 
 def _find_image(row: NotesRow) -> Path:
@@ -124,18 +155,16 @@ def _with_thickness(row: NotesRow, thickness: Any, error: Any) -> NotesRow:
         return by_name.get(str(row.specimen).casefold())
 
     thickness = choose(thickness) if row.thickness is None else row.thickness
-    error = choose(error) if row.thickness_error is None else row.thickness_error
+    error = choose(error) if row.thickness_error is None else f"{row.thickness_error} nm"
     if hasattr(thickness, "extinction_distance"):  # as `fit_thickness` returns it
         thickness, error = thickness.thickness, error or thickness.error
     if thickness is None or isinstance(thickness, Path):
         error = as_length(error or 0.0, "The error of the thickness", "nm")
         return replace(row, thickness=thickness, thickness_error=error)
-    thickness, error = as_foil_thickness(thickness, error or 0.0, "nm")
-    if 0 < error < MIN_RELATIVE_ERROR * thickness:
-        raise ValueError(
-            f"{row.place} has a thickness of {thickness:g} nm with an error of {error:g} nm. "
-            "Write the unit of the error in its heading or in its cell."
-        )
+    try:
+        thickness, error = read_thickness(thickness, error or 0.0, "nm")
+    except ValueError as problem:
+        raise ValueError(f"{row.place}: {problem}") from None
     return replace(row, thickness=thickness, thickness_error=error)
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from hyperspy_stereo.files.paths import cache_folder
+from hyperspy_stereo.series.study.corrections import find_corrections
 from hyperspy_stereo.series.study.images import Measurer
 from hyperspy_stereo.series.study.notes import list_entries
 from hyperspy_stereo.series.study.result import Study
@@ -22,7 +23,7 @@ def measure_study(
     thickness: Any = None,
     thickness_error: Any = None,
     crystal: Any = None,
-    corrections: str | os.PathLike | None = None,
+    corrections: str | os.PathLike | Literal[False] | None = None,
     detection: Mapping[str, Any] | None = None,
     cache: str | os.PathLike | None = None,
     show_progressbar: bool | None = None,
@@ -43,8 +44,9 @@ def measure_study(
         For the images that have none in the notes, such as "150 nm". Bare numbers are in nm.
     crystal : str, path or Crystal, optional
         With it and the column g, densities are also corrected for the lines with g·b = 0.
-    corrections : path, optional
-        The folder of :meth:`Study.edit`, or that of :meth:`Study.save` with ROIs of ImageJ.
+    corrections : path or False, optional
+        A further folder with files of the editor or ROIs of ImageJ. Those that :meth:`Study.edit`
+        and :meth:`Study.save` were given for these images are always read, unless this is False.
     detection : dict, optional
         Arguments of ``Micrograph.detect_dislocations``, such as ``{"weights": "own.safetensors"}``.
     cache : path, optional
@@ -61,7 +63,8 @@ def measure_study(
     Raises
     ------
     ValueError
-        If the notes cannot be read; the message names the row and the column.
+        If the notes cannot be read; the message names the row and the column. If two specimens
+        have the same picture, or a file of ROIs does not tell its image.
 
     Examples
     --------
@@ -69,11 +72,5 @@ def measure_study(
     >>> study.compare("rolled", "annealed")  # doctest: +SKIP
     """
     entries = list_entries(images, thickness, thickness_error, crystal)
-    if corrections is not None and not Path(corrections).is_dir():
-        raise ValueError(f"There is no folder {corrections} with corrections.")
-    measurer = Measurer(
-        Path(cache or cache_folder() / "studies").absolute(),
-        dict(detection or {}),
-        None if corrections is None else Path(corrections).absolute(),
-    )
-    return Study(entries, measurer, show_progressbar)
+    measurer = Measurer(Path(cache or cache_folder() / "studies").absolute(), dict(detection or {}))
+    return Study(find_corrections(entries, corrections), measurer, show_progressbar)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -17,6 +18,12 @@ from hyperspy_stereo.runtime.progress import DELAY_SECONDS, shows_progress
 from hyperspy_stereo.runtime.summaries import printable
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.series.study import documents, figures, statistics
+from hyperspy_stereo.series.study.corrections import (
+    OF_EDITOR,
+    adopt_folder,
+    find_edits,
+    read_renamed_rois,
+)
 from hyperspy_stereo.series.study.images import Measurer, Outcome, apply_notes, list_thickness
 from hyperspy_stereo.series.study.notes import Entry
 from hyperspy_stereo.series.study.statistics import Comparison
@@ -44,6 +51,7 @@ class Study:
 
     def _measure(self) -> None:
         entries = list(self._entries.values())
+        self._measurer = replace(self._measurer, renamed_rois=read_renamed_rois(entries))
         self._outcomes: dict[str, Outcome] = self._measurer.measure_all(entries, self._follow)
         self._images = statistics.tabulate_images(entries, self._outcomes)
         for text in documents.list_omissions(self._images):
@@ -149,42 +157,55 @@ class Study:
     def edit(self, folder: str | Path) -> StudyEditor:
         """Step through the images in one editor, the most doubtful first.
 
-        Each correction is saved in the `folder`, and changes this study at once. So do the
-        corrections that the folder has already.
+        Each correction is saved in the `folder`, and changes this study at once. All later studies
+        of these images use it too. Images that were corrected in ImageJ keep those lines, and are
+        not shown.
         """
         from hyperspy_stereo.widgets.single_image.study_editor import StudyEditor
 
-        Path(folder).mkdir(parents=True, exist_ok=True)
-        self._measurer = replace(self._measurer, corrections=Path(folder).absolute())
+        self._adopt_folder(Path(folder), OF_EDITOR)
         self._measure()
-        names = [
-            name
-            for name in self._rank_images()
-            if not self._measurer.find_corrections(self._entries[name], ".zip")
-        ]
+        names = [name for name in self._rank_images() if not self._find_rois(name)]
         if not names:
             raise ValueError("No image is left to edit: all have failed, or have ROIs of ImageJ.")
         return StudyEditor(self, names)
 
+    def _adopt_folder(self, folder: Path, suffix: str) -> None:
+        entries = adopt_folder(self._entries.values(), folder, suffix)
+        self._entries = {entry.name: entry for entry in entries}
+
+    def _find_rois(self, name: str) -> str:
+        """Return the name of the file of ROIs that an image has its lines from, if any."""
+        result = self._outcomes[name]
+        return "" if isinstance(result, str) else result.provenance["Stereo"].get("rois", "")
+
     def _open_editor(self, name: str) -> Any:
-        entry, folder = self._entries[name], self._measurer.corrections
-        assert folder is not None
+        entry = self._entries[name]
+        path = next(each for each in entry.corrections if each.suffix == OF_EDITOR)
+        if (earlier := find_edits(entry)) and not path.exists():
+            shutil.copyfile(earlier, path)
         thickness, error = list_thickness(entry)
         maps = self._measurer.detect(entry)
-        return maps.edit(folder / f"{entry.stem}.json", thickness=thickness, thickness_error=error)
+        return maps.edit(path, thickness=thickness, thickness_error=error)
 
-    def _update(self, name: str, editor: Any, is_final: bool) -> str:
-        """Take the corrected lines of an image, and return the density of its specimen in words."""
-        entry, earlier, lines = self._entries[name], self._outcomes[name], editor.lines
+    def _update(self, name: str, lines: ProjectedLines) -> None:
+        """Take the corrected lines of an image."""
+        earlier = self._outcomes[name]
         assert not isinstance(earlier, str)
         lines.provenance["Stereo"]["fingerprint"] = earlier.provenance["Stereo"]["fingerprint"]
-        if is_final and lines.is_checked:
+        self._outcomes[name] = replace(apply_notes(lines, self._entries[name]), picture=None)
+        self._images = statistics.tabulate_images(list(self._entries.values()), self._outcomes)
+
+    def _keep(self, name: str, editor: Any) -> None:
+        """Store the lines of an editor that is left, so that no later study computes them."""
+        if editor.lines.is_checked:
             with suppress(ValueError):  # another editor has gone on, so these lines are outdated
                 editor._file.check_unchanged()
-                self._measurer.keep(entry, lines)
-        self._outcomes[name] = replace(apply_notes(lines, entry), picture=None)
-        self._images = statistics.tabulate_images(list(self._entries.values()), self._outcomes)
-        specimen = str(entry.row.specimen)
+                self._measurer.keep(self._entries[name], editor.lines)
+
+    def _describe_specimen(self, name: str) -> str:
+        """Return the density of the specimen of an image in words."""
+        specimen = str(self._entries[name].row.specimen)
         return f"{specimen}: {dict(documents.list_specimens(self))[specimen]}"
 
     def report(self, path: str | Path) -> Path:
@@ -195,14 +216,15 @@ class Study:
         """Write an ``.xlsx`` workbook of specimens, images and lines; or the files for ImageJ.
 
         A folder or a ``.zip`` gets a calibrated ``.tif`` and a ``.zip`` of ROIs for each image.
-        Give the folder as `corrections` to read back the ROIs that were changed.
+        Later studies of these images read the ROIs that were changed in that folder.
         """
         return documents.save_study(self, Path(path), overwrite)
 
     def _repr_html_(self) -> str:
-        rows = [*documents.list_specimens(self), *documents.list_ratios(self)]
+        rows = documents.list_figures(self)
         return html_card("Study", rows, figures.draw_png(self), documents.list_doubts(self._images))
 
     def __repr__(self) -> str:
-        rows = "".join(f"\n  {name}: {text}" for name, text in documents.list_specimens(self))
+        named = [*documents.list_specimens(self), *documents.list_corrections(self)]
+        rows = "".join(f"\n  {name}: {text}" for name, text in named)
         return printable(f"<Study of {len(self._entries)} images{rows}>")

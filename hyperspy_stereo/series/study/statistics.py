@@ -63,12 +63,15 @@ def tabulate_images(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -
         result = outcomes[entry.name]
         row = {"image": entry.name, "specimen": entry.row.specimen, "area": area}
         row["g"] = " ".join(map(str, entry.row.g or ()))
-        rows.append(row | ({"status": result} if isinstance(result, str) else _describe(result)))
+        rows.append(
+            row
+            | ({"status": result, "warnings": ""} if isinstance(result, str) else _describe(result))
+        )
     numbers = ["density", "density_error", "lines", "length_um", "area_um2", "thickness_nm"]
     further = ["visible_fraction", "checked", "doubt", "status", "warnings", "volume", *ERRORS]
     table = pd.DataFrame(rows, columns=["image", "specimen", "area", "g", *numbers, *further])
     table["checked"] = table.checked.eq(True)
-    return table.fillna({"warnings": ""}).set_index("image")
+    return table.set_index("image")
 
 
 def _describe(result: ProjectedLines) -> dict[str, object]:
@@ -97,18 +100,21 @@ def _describe(result: ProjectedLines) -> dict[str, object]:
 def _name_areas(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -> list[str]:
     """Return the area of each image: that of its notes, of the same picture, or its own name."""
     areas: list[str] = []
-    earlier_images: list[tuple[str | None, str, str]] = []
+    earlier_images: list[tuple[Entry, str, str]] = []
     for entry in entries:
         result, area = outcomes[entry.name], entry.row.area or entry.name
         if not isinstance(result, str):
             fingerprint = result.provenance["Stereo"]["fingerprint"]
-            copies = (
-                name
-                for specimen, other, name in earlier_images
-                if specimen == entry.row.specimen and is_same_image(fingerprint, other)
-            )
-            area = next(copies, area)
-            earlier_images.append((entry.row.specimen, fingerprint, area))
+            for other, other_fingerprint, other_area in earlier_images:
+                if not is_same_image(fingerprint, other_fingerprint):
+                    continue
+                if other.row.specimen != entry.row.specimen:
+                    raise ValueError(
+                        f"{other.name} of {other.row.specimen} and {entry.name} of "
+                        f"{entry.row.specimen} are the same picture: remove the copy."
+                    )
+                area = other_area
+            earlier_images.append((entry, fingerprint, area))
         areas.append(area)
     return areas
 

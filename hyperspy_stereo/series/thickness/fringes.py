@@ -20,6 +20,7 @@ MIN_SURE_PERIOD_PX = 4.0  # the camera blurs closer fringes, and with them their
 # Further beams shorten the extinction distance, by up to a fifth for the lowest orders.
 XI_PRIOR_FACTOR, XI_SIGMA = 0.95, 0.12
 MIN_XI_FACTOR = 0.78  # a shorter one stands in for a lower order of the fringes
+MAX_XI_FACTOR = 1.15  # a longer one stands in for a longer g than the given one
 XI_FACTORS = np.linspace(0.7, 1.3, 9)
 SEPARATION_SIGMA = 0.03  # relative, between that of the discs and that of their fringes
 N_BRAGG_POSITIONS = 61
@@ -163,6 +164,11 @@ def fit_fringes(profiles: Profiles, xi: float, s_between_discs: float) -> Fringe
         raise ValueError(
             f"The pattern does not decide the order of its fringes.{either} Record more fringes, "
             "by a wider probe or a longer g, with the Bragg condition in the middle of the disc."
+        )
+    if fitted_xi > MAX_XI_FACTOR * xi:
+        raise ValueError(
+            f"The fringes need an extinction distance of {fitted_xi:.0f} nm, but this g has "
+            f"{xi:.0f} nm. Check g, the crystal and the energy: the thickness depends on them."
         )
     sigma = np.sqrt(np.linalg.pinv(fits[0].jac.T @ fits[0].jac)[0, 0])
     misfits = np.array([each / np.where(weights, weights, 1) for each, _, weights in parts])

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import measure_lengths
-from hyperspy_stereo.lines.projected.wording import list_figures
+from hyperspy_stereo.lines.projected.wording import CONFIRMATION, list_figures
 from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.summaries import format_with_error, printable
 from hyperspy_stereo.runtime.units import METRES, MICROMETRE
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 ISOTROPIC_FACTOR = 4 / np.pi
 MAX_UNSEEN_LINES = 3.0  # the mean number at which 5 % of all areas have none
 FIGURE_WIDTH_INCH, LEGEND_HEIGHT_INCH = 6.0, 0.35
-CONFIRMATION = "editor.confirm()"
 
 
 class _WithOwnResult(staticmethod):
@@ -55,6 +54,7 @@ class ProjectedLines:
     ----------
     lines : list of (N, 2) ndarray
         x and y along each line, from junction to junction, on the axes of the image in `units`.
+        In a view of a pair they count from the first pixel, like its lines in space.
     area : float
         Area of the specimen that the image shows, in `units` squared.
     thickness, thickness_error : float
@@ -252,17 +252,28 @@ class ProjectedLines:
     def with_rois(self, path: str | Path) -> ProjectedLines:
         """Return the result for the lines and the "valid area" that were corrected in ImageJ.
 
-        Give the ``.zip`` of its ROI Manager, or a ``.tif`` with an overlay. The thickness stays.
+        Give the ``.zip`` of its ROI Manager, or a ``.tif`` with an overlay. Arrows and texts do not
+        count. The lines are checked if a ROI was changed, or if they were so when they were saved.
+
+        Raises
+        ------
+        ValueError
+            If the file has no ROIs, those of another image, or several sets of them.
         """
         from hyperspy_stereo.lines.projected.imagej import apply_rois
+        from hyperspy_stereo.lines.projected.roi_files import RoiFile
 
-        return apply_rois(self, path)
+        return apply_rois(self, RoiFile(path))
 
     def to_markers(self, **style: Any) -> Lines:
         """Return the counted lines for ``image.add_marker()``; `style` goes to HyperSpy."""
         from hyperspy.api import plot
 
-        steps = [np.stack([line[:-1], line[1:]], axis=1) for line in self.lines]
+        lines = self.lines
+        if axes := self.provenance.get("Stereo", {}).get("Reconstruction", {}).get("axes"):
+            origin, signs = axes
+            lines = [line * signs + origin for line in lines]
+        steps = [np.stack([line[:-1], line[1:]], axis=1) for line in lines]
         segments = np.vstack([np.zeros((0, 2, 2)), *steps])
         return plot.markers.Lines(segments, **(style or {"colors": "orange"}))
 

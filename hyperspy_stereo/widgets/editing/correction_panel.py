@@ -104,6 +104,7 @@ class CorrectionPanel(LastingPanel):
         self._outcome = ""  # of the last call, for the status line
         self._clicks: list[Any] = []  # that wait for a further one
         self._last_click: tuple[Any, float] = None, 0.0  # that has made a correction, and when
+        self._takes_input = True  # from the mouse and the keys; not after a study has gone on
         self._copies: list[DisplayHandle] = []
         self._later = Latest()
         self._in_use = RLock()  # JupyterLab may deliver a click while another is at work
@@ -283,6 +284,8 @@ class CorrectionPanel(LastingPanel):
 
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
+        if not self._takes_input:
+            return
         self._outcome, self._taken_up, self._last_click = "", [], (None, 0.0)
         try:
             with self._in_use, collect_doubts() as caught:

@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected
-from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED
+from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED, UNSURE
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel
 from hyperspy_stereo.widgets.editing.edit_file import Edit, as_plain
@@ -46,7 +46,7 @@ GAPS_PX = 16  # around the image
 LEGEND = {
     "━ counted": COUNTED,
     "━ removed": REMOVED,
-    "┅ unsure": COUNTED,
+    f'<span style="color:{UNSURE};background:{COUNTED}">┅</span> unsure': COUNTED,
     "■ excluded": EXCLUDED,
     "━ just removed": LOST,
     "━ just added": GAINED,
@@ -144,7 +144,7 @@ class MicrographEditor(CorrectionPanel):
         self.lines = self._measurement.measure(self._state, self.history)
         self._before, self._shown = self._shown, self._state
         changes = [
-            f"{new / old - 1:+.0%} in {name}" if old else "new lines"
+            f"{_format_change(new / old - 1)} in {name}" if old else "new lines"
             for name, old, new in (
                 ("length", earlier.total_length, self.lines.total_length),
                 ("area", earlier.area, self.lines.area),
@@ -231,6 +231,10 @@ class MicrographEditor(CorrectionPanel):
 
     def __repr__(self) -> str:
         return f"<MicrographEditor: {len(self.lines.lines)} lines, {len(self._edits)} corrections>"
+
+
+def _format_change(change: float) -> str:
+    return f"{change:+.0%}" if abs(change) >= 0.01 else f"{100 * change:+.1g}%"
 
 
 def _format_figures(lines: ProjectedLines) -> str:

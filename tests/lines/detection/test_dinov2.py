@@ -14,7 +14,7 @@ IMAGE = np.random.default_rng(0).normal(100, 3, (64, 64)) - 40 * (np.abs(np.aran
 def offline(monkeypatch):
     """A computer without a connection, on which the model has never been loaded."""
 
-    def refuse(*_):
+    def refuse(*_, **__):
         raise OSError("No connection.\nCheck it.")
 
     monkeypatch.setattr("huggingface_hub.try_to_load_from_cache", lambda *_: None)
@@ -81,6 +81,20 @@ def test_the_cache_is_asked_before_the_hub(monkeypatch):
     dinov2.load_encoder()
     monkeypatch.setattr("huggingface_hub.hf_hub_download", None)
     assert dinov2._find_file(None).is_file()
+
+
+@pytest.mark.slow
+def test_a_damaged_file_in_the_cache_is_fetched_again(folder, offline, monkeypatch, tmp_path):
+    (cut := tmp_path / dinov2.FILE).write_text("cut short")
+    monkeypatch.setattr("huggingface_hub.try_to_load_from_cache", lambda *_: str(cut))
+    with pytest.raises(ValueError, match="damaged: delete"):
+        dinov2._find_file(None)
+
+    def download(*_, force_download):
+        return folder / dinov2.FILE if force_download else cut
+
+    monkeypatch.setattr("huggingface_hub.hf_hub_download", download)
+    assert dinov2._find_file(None) == folder / dinov2.FILE
 
 
 def test_a_missing_a_damaged_and_another_model_are_refused(tmp_path):

@@ -224,18 +224,22 @@ class Corrected:
 
     def keep(self, *vertices: ArrayLike) -> Corrected:
         """Count only what is in this polygon, or in another one that is kept."""
-        polygon = check_polygon(_check_positions(vertices))
-        if not (fill_polygon(polygon, self.area.detected.shape) & self.area.detected).any():
-            raise ValueError(_MISSES_THE_AREA)
+        polygon = self._check_polygon(vertices)
         return self._with_area(replace(self.area, kept=(*self.area.kept, polygon)))
 
     def exclude(self, *vertices: ArrayLike) -> Corrected:
         """Count neither the lines nor the area of a polygon."""
+        polygon = self._check_polygon(vertices)
+        return self._with_area(replace(self.area, excluded=(*self.area.excluded, polygon)))
+
+    def _check_polygon(self, vertices: Sequence[ArrayLike]) -> np.ndarray:
         polygon = check_polygon(_check_positions(vertices))
-        area = replace(self.area, excluded=(*self.area.excluded, polygon))
-        if area.n_pixels == self.area.n_pixels:
-            raise ValueError(_MISSES_THE_AREA)
-        return self._with_area(area)
+        if not (fill_polygon(polygon, self.area.detected.shape) & self.area.detected).any():
+            raise ValueError(
+                "This polygon contains none of the area that counts, so nothing was changed. Its "
+                "vertices are x and y in px of the image."
+            )
+        return polygon
 
     def _with_area(self, area: Area) -> Corrected:
         if area.n_pixels == 0:
@@ -272,12 +276,6 @@ class Corrected:
         n_covered = np.bincount(detected.piece_of_point, _is_near(detected.points, line, pixel))
         is_covered = n_covered > MIN_SAME_FRACTION * n_points
         return replace(self, drawn=(*self.drawn, line), is_deleted=self.is_deleted | is_covered)
-
-
-_MISSES_THE_AREA = (
-    "This polygon contains none of the area that counts, so nothing was changed. Its vertices are "
-    "x and y in px of the image."
-)
 
 
 def _is_near(points: np.ndarray, line: np.ndarray, working_pixel: float) -> np.ndarray:

@@ -131,18 +131,27 @@ COLUMNS = {
         "thickness_error",
         r"(thickness|t)?(error|err|uncertainty|sigma|σ|std|sd)((of)?(the)?(thickness|t))?"
         r"|(d|δ|delta)(t|thickness)",
-        "the 1-sigma of the thickness in nm",
+        "the 1-sigma of the thickness in nm, or in % of a thickness in its row",
         NANOMETRES,
         (0.0, 1e4),
+    ),
+    "true pixel size": Column(
+        "true_pixel",
+        r"(true|corrected)(pixel(size)?|pxsize)",
+        "the size of a pixel in nm, in place of that of the file",
+        NANOMETRES,
+        (1e-4, 1e4),
     ),
 }
 STUDY_COLUMNS = (
     *("file", "specimen", "thickness", "thickness error", "area", "g", "pixel size"),
-    *("mode", "detector", "frame"),
+    *("mode", "detector", "frame", "true pixel size"),
 )
 SERIES_COLUMNS = tuple(COLUMNS)[: list(COLUMNS).index("specimen")]
 # These count only where no other heading names their column: "image" may be a running number.
 VAGUE_HEADINGS = {"file": r"image(name)?|scan|micrograph", "alpha": r"(holder|stage)?tilt(angle)?"}
+# In the logbook of a study, these may be a time, a temperature, a stress or a step of deformation.
+SYMBOLS = ("t", "step", "σ", "sigma", "dt", "δt", "deltat")
 
 
 class Heading(NamedTuple):
@@ -151,6 +160,7 @@ class Heading(NamedTuple):
     name: str
     unit: str
     is_vague: bool = False
+    word: str = ""  # the heading without its unit
 
 
 def read_heading(cell: str) -> Heading:
@@ -163,7 +173,7 @@ def read_heading(cell: str) -> Heading:
     word = re.sub(r"[\W_]", "", text)
     for name, column in COLUMNS.items():
         if re.fullmatch(column.headings, word):
-            return Heading(name, unit)
+            return Heading(name, unit, word=word)
     for name, pattern in VAGUE_HEADINGS.items():
         if re.fullmatch(pattern, word):
             return Heading(name, unit, is_vague=True)

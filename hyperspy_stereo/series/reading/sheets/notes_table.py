@@ -20,8 +20,10 @@ from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.series.reading.sheets.notes_columns import (
     COLUMNS,
+    NANOMETRES,
     PLUS_MINUS,
     SERIES_COLUMNS,
+    SYMBOLS,
     Column,
     read_heading,
 )
@@ -74,6 +76,7 @@ class NotesRow:
     area: str | None = None
     thickness: float | Path | None = None
     thickness_error: float | None = None
+    true_pixel: float | None = None
     index_cells: Mapping[str, str] = field(default_factory=dict, compare=False)  # as typed
 
     def read_as_hexagonal(self) -> NotesRow:
@@ -100,10 +103,12 @@ def read_notes_table(
     table: str | os.PathLike | pd.DataFrame,
     folder: Path | None = None,
     known: Sequence[str] = SERIES_COLUMNS,
+    has_thickness: bool = False,
 ) -> list[NotesRow]:
     """Return the rows of a text file, a workbook or a DataFrame, in the `known` columns.
 
-    Files are sought in the `folder`, and then beside the table, or in the working folder.
+    Files are sought in the `folder`, and then beside the table, or in the working folder. If the
+    caller `has_thickness`, bare numbers below "t" are something else.
     """
     if isinstance(table, str | os.PathLike):
         path = Path(table)
@@ -128,7 +133,9 @@ def read_notes_table(
     if rows and _are_units(rows[0][1]):
         units = [*rows.pop(0)[1], *[""] * len(headings)]
         names = [_with_unit(*each) for each in zip(headings, units, strict=False)]
-    columns = _find_columns(title, names, [row for row in rows if not _is_summary(row[1])], known)
+    entries = [row for row in rows if not _is_summary(row[1])]
+    unclear = _find_unclear_symbols(names, entries, has_thickness) if "thickness" in known else []
+    columns = _find_columns(title, names, entries, known, unclear)
     footer = _find_footer(rows, columns, folders)
     notes = []
     for number, cells in rows:
@@ -220,18 +227,43 @@ def _with_unit(heading: str, cell: str) -> str:
     return f"{heading} ({unit})" if unit and not read_heading(heading).unit else heading
 
 
+def _find_unclear_symbols(cells: list[str], rows: NumberedRows, has_thickness: bool) -> list[int]:
+    """Return the positions of the headings that are `SYMBOLS`, and may stand for no length."""
+    headings = [read_heading(cell) for cell in cells]
+    spelled_out = {heading.name for heading in headings if heading.word not in SYMBOLS}
+    spelled_out |= {"thickness"} if has_thickness else set()
+    unclear = []
+    for number, heading in enumerate(headings):
+        if heading.word not in SYMBOLS:
+            continue
+        texts = (plain_text(row[number]).casefold().strip() for _, row in rows if number < len(row))
+        units = {heading.unit, *(m[2] for m in map(CELL_UNIT.fullmatch, texts) if m)} - {""}
+        if units:
+            is_length = units <= {*NANOMETRES, *["%"] * (heading.name == "thickness error")}
+        else:  # a capital T is a temperature
+            is_usual = cells[number].endswith("t") and heading.word.endswith("t")
+            is_length = is_usual and heading.name not in spelled_out
+        unclear += [] if is_length else [number]
+    return unclear
+
+
 def _find_columns(
-    title: str, cells: list[str], rows: NumberedRows, known: Sequence[str]
+    title: str, cells: list[str], rows: NumberedRows, known: Sequence[str], unclear: Sequence[int]
 ) -> dict[str, Position]:
     headings = [read_heading(cell) for cell in cells]
     clear_names = {heading.name for heading in headings if not heading.is_vague}
     columns: dict[str, Position] = {}
     unknown = []
-    for number, (cell, (name, unit, is_vague)) in enumerate(zip(cells, headings, strict=True)):
+    for number, (cell, (name, unit, is_vague, _)) in enumerate(zip(cells, headings, strict=True)):
         if not cell or (name == "file" and is_vague and _is_running_number(number, rows)):
             continue
         is_measure = name == "area" and unit  # such as µm², and no name
-        if name not in known or is_measure or (is_vague and name in clear_names):
+        if (
+            name not in known
+            or is_measure
+            or number in unclear
+            or (is_vague and name in clear_names)
+        ):
             unknown.append(cell)
             continue
         if name in columns:
@@ -239,7 +271,8 @@ def _find_columns(
                 f"{title} has two columns for {name}, {cells[columns[name].number]!r} and "
                 f"{cell!r}: rename or remove one."
             )
-        if COLUMNS[name].units and unit and unit not in COLUMNS[name].units:
+        is_relative = name == "thickness error" and unit == "%"
+        if COLUMNS[name].units and unit and unit not in COLUMNS[name].units and not is_relative:
             raise ValueError(
                 f"The column {cell!r} of {title} has the unit {unit!r}. It must contain "
                 f"{COLUMNS[name].contents}."
@@ -314,7 +347,7 @@ def _read_row(
         )
     values: dict[str, Any] = {}
     cells = [*cells, *[""] * width]
-    for name, position in columns.items():
+    for name, position in sorted(columns.items(), key=lambda each: each[0] == "thickness error"):
         cell = cells[position.number]
         fact = f"{place}, column {name!r} is {repr(cell) if cell else 'empty'}"
         request = f"Give {COLUMNS[name].contents}."
@@ -326,7 +359,12 @@ def _read_row(
                 raise ValueError(f"{fact}. {request}")
             continue
         try:
-            values[COLUMNS[name].field] = _read_cell(cell, name, position.unit, folders)
+            if name == "thickness error":
+                values["thickness_error"] = _read_error(
+                    cell, position.unit, values.get("thickness")
+                )
+            else:
+                values[COLUMNS[name].field] = _read_cell(cell, name, position.unit, folders)
         except ValueError:
             if name in ("mode", "pattern", "frame"):  # a logbook may mean other things by these
                 _warn(f"{fact}, and not used. {request}")
@@ -345,14 +383,20 @@ def _read_row(
 def _read_with_error(value: str, error: str, unit: str, problem: str) -> dict[str, float]:
     """Read a thickness such as 150 ± 20 nm, whose unit may stand once."""
     match = CELL_UNIT.fullmatch(plain_text(error).casefold())
-    unit = (match and match[2]) or unit
+    unit = (match and match[2].replace("%", "")) or unit
     try:
-        return {
-            COLUMNS[name].field: _read_quantity(cell, COLUMNS[name], unit)
-            for name, cell in (("thickness", value), ("thickness error", error))
-        }
+        thickness = _read_quantity(value, COLUMNS["thickness"], unit)
+        return {"thickness": thickness, "thickness_error": _read_error(error, unit, thickness)}
     except ValueError:
         raise ValueError(problem) from None
+
+
+def _read_error(cell: str, heading_unit: str, thickness: Any) -> float:
+    """Read the error of a thickness, which may be a percentage if that is a number."""
+    column = COLUMNS["thickness error"]
+    if isinstance(thickness, float):
+        column = column._replace(units={**column.units, "%": thickness / 100})
+    return _read_quantity(cell, column, heading_unit)
 
 
 def _read_cell(cell: str, name: str, unit: str, folders: list[Path]) -> Any:

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import re
 import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from hyperspy_stereo.files.cells import plain_text
 from hyperspy_stereo.files.paths import whole_file
+from hyperspy_stereo.series.reading.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.series.reading.sheets.spreadsheet import NumberedRows, number_filled_rows
 
 if TYPE_CHECKING:
     import pandas as pd
 
 WORKBOOK_SUFFIXES = (".xlsx", ".xlsm")
+SHOWN_UNIT = re.compile(r"(?<=[0#])[^0#;]+$")  # what a format such as 0.00" µm" appends
+UNITS = {unit for column in COLUMNS.values() for unit in column.units}
 
 
 class Sheet(NamedTuple):
@@ -56,7 +61,14 @@ def read_dataframe(table: pd.DataFrame) -> NumberedRows:
 
 
 def _cell_text(cell: Any, formulas: Any) -> str:
-    """Return the value of a cell, or its formula if no program has computed that."""
+    """Return a value with the unit of its format, or a formula that no program has computed."""
+    if cell.data_type == "n" and cell.value is not None:
+        shown = SHOWN_UNIT.search(cell.number_format)
+        unit = re.sub(r'["\\ ]', "", shown[0]) if shown else ""
+        if unit == "%" and not re.search(r'["\\]%|%"', cell.number_format):  # not as a literal
+            return f"{100 * cell.value:.12g}%"
+        if unit == "%" or plain_text(unit).casefold() in UNITS:
+            return f"{_as_text(cell.value)} {unit}"
     is_uncomputed = cell.value is None and cell.data_type == "n"
     return _as_text(formulas[cell.coordinate].value if is_uncomputed else cell.value)
 

@@ -73,11 +73,15 @@ class Measurement:
             signs=tuple(np.sign(grid.step).tolist()),
         )
         self._thickness = Thickness(thickness, thickness_error, self.units, self.picture)
-        settings = {
+        self.picture = self.picture._replace(thickness=self._thickness.map)
+        settings: dict[str, Any] = {
             "working_pixel": self.start.detected.working_pixel,
             "pixel_size": self.pixel_size,
             "roi": None if roi is None else describe_roi(roi),
         }
+        if maps.n_views > 1:  # like the lines that reconstruct() gives
+            settings["axes"] = [list(self.picture.origin), list(self.picture.signs)]
+            self.picture = self.picture._replace(origin=(0.0, 0.0), signs=(1.0, 1.0))
         self._record = record_of(self._maps.metadata, settings)
 
     def _describe_pieces(self) -> Appearances:
