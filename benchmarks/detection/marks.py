@@ -21,6 +21,7 @@ from scipy import ndimage
 
 from benchmarks.detection.labelled_lines import Labels, Score, load_labels, score_lines, verdicts_at
 from hyperspy_stereo import DislocationMap, Micrograph
+from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
 
@@ -30,23 +31,29 @@ N_LINES, SIDES_PX = 3000, (2048, 4096)
 N_TIMED_MARKS, BOUND_SECONDS = 7, 0.3
 
 
+def mark_worst_line(editor: MicrographEditor, falseness: np.ndarray) -> None:
+    """Mark the line with the most wrong length; its detected points are false (1) or true (-1)."""
+    detected = editor._state.detected
+    pieces = detected.pieces
+    falseness = falseness * nearest_values(editor._state.area.is_valid, detected.points)
+    excess = np.bincount(detected.piece_of_point, falseness) * (pieces.doubts < 0)
+    is_false = (np.bincount(pieces.line_index, excess) > 0)[pieces.line_index]
+    gains = (editor._state.is_counted == is_false) * np.where(is_false, excess, -excess)
+    of_lines = np.bincount(pieces.line_index, gains)
+    if of_lines.max(initial=0) > 0:
+        piece = np.argmax(gains * (pieces.line_index == of_lines.argmax()))
+        path = pieces.paths[piece]
+        mark = editor.reject if is_false[piece] else editor.accept
+        mark(path[len(path) // 2])
+
+
 def simulate_user(editor: MicrographEditor, labels: Labels) -> list[Score]:
     """Return the score before any mark, and after each one."""
-    pieces = editor._state.detected.pieces
     verdicts = verdicts_at(editor._state.detected.points, labels)
     falseness = (verdicts == "false") * 1.0 - (verdicts == "true")
-    excess = np.bincount(editor._state.detected.piece_of_point, falseness) * (pieces.doubts < 0)
-    is_false = (np.bincount(pieces.line_index, excess) > 0)[pieces.line_index]
-
     scores = [score_lines(editor.lines.lines, labels)]
     for _ in range(max(N_MARKS)):
-        gains = (editor._state.is_counted == is_false) * np.where(is_false, excess, -excess)
-        of_lines = np.bincount(pieces.line_index, gains)
-        if of_lines.max() > 0:
-            piece = np.argmax(gains * (pieces.line_index == of_lines.argmax()))
-            path = pieces.paths[piece]
-            mark = editor.reject if is_false[piece] else editor.accept
-            mark(path[len(path) // 2])
+        mark_worst_line(editor, falseness)
         scores.append(score_lines(editor.lines.lines, labels))
     return scores
 

@@ -1,5 +1,7 @@
 """The density of one image: its error, its upper limit, its positions, and pooling."""
 
+from dataclasses import replace
+
 import hyperspy.api as hs
 import numpy as np
 import pandas as pd
@@ -7,6 +9,8 @@ import pytest
 
 from hyperspy_stereo import DislocationMap, Micrograph, load
 from hyperspy_stereo.lines.detection.causes import Cause
+from hyperspy_stereo.lines.projected.length_errors import COMMON_FRACTION
+from hyperspy_stereo.lines.projected.pooling import average_areas, describe_area
 from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 SIDE_PX = 256
@@ -45,6 +49,25 @@ def test_crowding_adds_more_to_a_denser_image(crossing):
 def test_a_check_lowers_the_error_of_a_detection(crossing):
     detected = Micrograph(crossing[0].attached("images")[0]).detect_dislocations()
     assert 0 < detected.edit().confirm().lines.length_error < detected.measure().length_error
+
+
+def test_the_budget_adds_up_is_saved_and_names_the_largest_part(crossing, tmp_path):
+    result = crossing[0].measure("150 nm", "75 nm")
+    budget = load(result.save(tmp_path / "a.npz")).error_budget()
+    assert np.linalg.norm(budget.error) == pytest.approx(result.density_error)
+    assert budget.equals(result.error_budget()) and (budget.error > 0).all()
+    assert budget.relative["thickness"] == pytest.approx(0.5)
+    assert result.error_advice.startswith("Measure the thickness")
+    assert "Record more areas" in crossing[0].measure("150 nm")._repr_html_()
+
+
+def test_only_the_common_part_of_the_detection_stays_in_a_mean(crossing):
+    result = replace(crossing[0].measure("150 nm"), picture=None)
+    false, missed, hidden = result.error_budget().error[2:]
+    common = np.linalg.norm([COMMON_FRACTION * false, COMMON_FRACTION * missed, hidden])
+    table = pd.DataFrame([describe_area(result)] * 10_000)
+    assert average_areas(table).error == pytest.approx(common, rel=0.01)
+    assert average_areas(table[:1]).error == pytest.approx(result.density_error)
 
 
 def test_an_image_full_of_unsure_lines_has_no_density_until_it_is_checked(crossing):

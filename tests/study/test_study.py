@@ -51,6 +51,15 @@ def test_a_common_error_of_the_thickness_cancels_in_the_ratio_alone(measure, not
     assert rough.compare("rolled", "annealed", common_thickness_error=False).high > 1.05 * high
 
 
+def test_the_budget_of_a_specimen_adds_up_to_its_error(measure, notes):
+    study = measure(notes.assign(specimen="mixed"), thickness_error="5 nm")
+    row, specimen = study.error_budget().loc["mixed"], study.specimens().loc["mixed"]
+    assert np.linalg.norm(row[:6].astype(float)) == pytest.approx(row.total)
+    assert row.total == pytest.approx(specimen.density_error / specimen.density)
+    assert row.thickness == pytest.approx(0.05) and row.advice.startswith(("Record", "Check"))
+    assert "thickness" in measure(notes, thickness_error="80 nm").error_budget().advice.rolled
+
+
 def test_views_and_copies_of_one_area_count_once(measure, notes, tmp_path):
     copy = notes[:1].assign(file=shutil.copy(notes.file[0], tmp_path / "copy.hspy"))
     once, twice = measure(notes).specimens(), measure(pd.concat([notes, copy])).specimens()

@@ -31,6 +31,7 @@ class TrustLimits:
 
 LIMITS = TrustLimits()
 
+MERGING_PX = 4.0  # of the detector, from a line
 ARRAY_SIGMA_PX = 8.0
 DENSITY_CELL_PX = 3
 MIN_ARRAY_DENSITY = 0.09  # 1/px: parallel lines closer than 11 px
@@ -69,7 +70,7 @@ class LineStatistics:
 
 
 def line_statistics(
-    image: ArrayLike, probability: ArrayLike, threshold: float = 0.5
+    image: ArrayLike, probability: ArrayLike, threshold: float = 0.5, pixel: float = 1.0
 ) -> LineStatistics:
     """Measure how well the detected lines of a view can be seen.
 
@@ -81,6 +82,8 @@ def line_statistics(
         Of lines, calibrated, 0 to 1.
     threshold : float, default 0.5
         Above which a pixel is called a line.
+    pixel : float, default 1
+        Size of a pixel of the detector, in those of the view.
 
     Raises
     ------
@@ -126,7 +129,7 @@ def line_statistics(
         certainty=2 * right / (called.sum() + expected),
         visibility=float(visibility * np.sqrt(LIMITS.along * np.nan_to_num(width, nan=3.0))),
         width=float(width),
-        covered=float((away <= 4).mean()),
+        covered=float((away <= MERGING_PX * pixel).mean()),
     )
 
 
@@ -165,6 +168,7 @@ def warnings_for(
     threshold: float = 0.5,
     boundary: ArrayLike | None = None,
     binning: int = 1,
+    scale: float | None = None,
 ) -> list[str]:
     """Reasons not to trust the detection in a view.
 
@@ -177,6 +181,8 @@ def warnings_for(
         slip traces or fringes are reported, with their position.
     binning : int, default 1
         By which the arrays were binned; positions and widths are given in the unbinned pixels.
+    scale : float, optional
+        At which the detector saw the unbinned view; by default that of the binning.
 
     Returns
     -------
@@ -190,7 +196,9 @@ def warnings_for(
     >>> warnings_for(view, np.zeros((64, 64)))[0].split(":")[0]
     'hardly any line was found'
     """
-    found = line_statistics(image, probability, threshold)
+    # A whole binning may be coarser than the scale, which must not bring the lines closer.
+    pixel = min(1 / (scale * binning), 1.0) if scale else 1.0
+    found = line_statistics(image, probability, threshold, pixel)
     if found.length < LIMITS.fewest:
         return _lost_lines(np.asarray(image, np.float32))
     messages = []
@@ -213,8 +221,9 @@ def warnings_for(
         )
     if found.covered > LIMITS.most_covered:
         messages.append(
-            f"{100 * found.covered:.0f} % of the view lies within 4 px of a line: lines that lie "
-            "so densely merge, and some of them are lost. Magnify more, or look at a part."
+            f"{100 * found.covered:.0f} % of the view lies within "
+            f"{MERGING_PX * pixel * binning:.0f} px of a line: lines that lie so densely merge, "
+            "and some of them are lost. Magnify more, or look at a part."
         )
     min_certainty = LIMITS.least_certainty
     if boundary is not None:

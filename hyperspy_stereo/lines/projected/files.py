@@ -21,11 +21,12 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-FORMAT, VERSION = "hyperspy_stereo projected lines", 3  # 2 had no map of the thickness
+FORMAT, VERSION = "hyperspy_stereo projected lines", 3
 LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
 # Version 1 lacks these:
 SCALARS += ["hidden_length", "length_error", "dislocation_index", "visible_fraction"]
+SCALARS += ["length_errors"]  # from version 3, like the map of the thickness
 
 
 def save_lines(result: ProjectedLines, path: str | Path, overwrite: bool) -> Path:

@@ -18,7 +18,13 @@ from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.geometry.polyline import arc_length, runs
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.projected.foil import average_map
-from hyperspy_stereo.lines.projected.length_errors import assess_lines
+from hyperspy_stereo.lines.projected.length_errors import (
+    BY_EYE_DOUBT,
+    CHECKED_FRACTION,
+    FALSE_OF_DOUBTFUL,
+    Evidence,
+    assess_lines,
+)
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.lines.projected.roi_files import (
     AREA_NAME,
@@ -165,8 +171,22 @@ def apply_rois(result: ProjectedLines, rois: RoiFile) -> ProjectedLines:
         unsure_lines=[],
         picture=result.picture._replace(is_valid=is_valid),
         provenance=result.provenance | {"Stereo": stereo},
-        **assess_lines(lines, [], area / picture.pixel_size**2, working_pixel, picture.pixel_size),
+        **assess_lines(
+            lines,
+            Evidence(_estimate_doubt(result)),
+            area / picture.pixel_size**2,
+            working_pixel,
+            picture.pixel_size,
+        ),
     )
+
+
+def _estimate_doubt(result: ProjectedLines) -> float:
+    """Return the doubt that is left after a check in ImageJ; clear lines stay clear."""
+    if not (result.total_length and result.length_errors):
+        return BY_EYE_DOUBT
+    doubt = result.length_errors["false"] / (FALSE_OF_DOUBTFUL * result.total_length)
+    return min(doubt * (1.0 if result.is_checked else CHECKED_FRACTION), BY_EYE_DOUBT)
 
 
 def _clip(line: np.ndarray, is_valid: np.ndarray) -> list[np.ndarray]:

@@ -1,11 +1,12 @@
-"""How far the traced length of one image is from the true one. Lengths are in px of the detector.
+"""How far the traced length of one image is from the true one. Constants are in px of the detector.
 
-``python -m benchmarks detection density`` scores the constants, on images that nobody has checked.
+``python -m benchmarks detection density`` scores the constants, and prints the last two.
 """
 
 from __future__ import annotations
 
-from typing import Any
+from math import hypot
+from typing import Any, NamedTuple
 
 import numpy as np
 from scipy import ndimage
@@ -16,15 +17,20 @@ from hyperspy_stereo.lines.density import continued_lines
 MERGING_WIDTH_PX = 6.0  # of the strip beside a line in which another one is lost
 MAX_COVERAGE = 0.7  # of the area by those strips; beyond it, the traced length hardly grows
 # Sigmas of the true length, as fractions of:
-OF_COUNTED = 0.24  # false and missed lines that the detector is sure about
-OF_UNSURE = 0.7
-OF_HIDDEN = 0.9
-# Strain contours that fill the image swallow lines. These are ratios of the contrast away from all
-# lines to that on them, and the sigmas of the length at these ratios, as fractions of it.
-STRAY_CONTRASTS, OF_STRAY_CONTRAST = (0.35, 0.6, 0.7), (0.0, 1.0, 2.0)
+FALSE_OF_DOUBTFUL, MISSED_OF_DOUBTFUL = 0.7, 0.4  # the counted length times its improbability
+MISSED_OF_UNSURE = 0.5  # removed lines; those that were removed with confidence add nothing
+OF_HIDDEN = 0.7
+# Improbabilities of lines for which no calibrated one is known:
+OTHER_DETECTOR_DOUBT = 0.3
+BY_EYE_DOUBT = 0.15  # it gives the difference between two tracings of one image
+# Strain contours that fill the image swallow lines, and blur those that are left. Between these
+# limits, the sigma of the swallowed length rises from nothing to the counted length.
+STRAY_CONTRASTS = 0.35, 0.7  # away from all lines, over that on them
+BLURRED_DOUBTS = 0.14, 0.22
 CONTRAST_SIGMAS_PX = 1.5, 6.0  # of the band in which a line has its contrast
 LINE_RADIUS_PX = 6.0
-CHECKED_FRACTION = 0.5  # of the error of the detection, which an eye is assumed to leave
+CHECKED_FRACTION = 0.7  # of the error by false and missed lines, which simulated marks leave
+COMMON_FRACTION = 0.8  # of that error, which images share; the most among the scored kinds
 MAX_UNSURE_DENSITY = 0.01  # 1/px; more of unsure lines, and than of counted ones, is a tangle
 
 
@@ -58,36 +64,60 @@ def measure_stray_contrast(
     return float(np.sqrt(power[is_stray].mean() / on_lines.mean()))
 
 
-def estimate_length_error(
-    counted: float, unsure: float, area: float, is_checked: bool, stray_contrast: float = 0.0
-) -> float:
-    """Return the sigma of the true length by false, missed and hidden lines; NaN in a tangle."""
-    is_tangle = unsure > max(counted, MAX_UNSURE_DENSITY * area)
-    if not is_checked and (is_tangle or stray_contrast > STRAY_CONTRASTS[-1]):
-        return np.nan
-    swallowed = counted * np.interp(stray_contrast, STRAY_CONTRASTS, OF_STRAY_CONTRAST)
-    of_detection = np.linalg.norm([OF_COUNTED * counted, OF_UNSURE * unsure, swallowed])
-    if is_checked:
-        of_detection *= CHECKED_FRACTION
-    return float(np.hypot(of_detection, OF_HIDDEN * estimate_hidden_length(counted, area)))
+class Evidence(NamedTuple):
+    """What an image says against its counted lines.
+
+    Attributes
+    ----------
+    doubt : float
+        Mean probability along them that there is no line.
+    unsure_counted, unsure_removed : float
+        Lengths that the detector could as well have judged otherwise, in px of the given image.
+    stray_contrast : float
+        See `measure_stray_contrast`.
+    """
+
+    doubt: float = BY_EYE_DOUBT
+    unsure_counted: float = 0.0
+    unsure_removed: float = 0.0
+    stray_contrast: float = 0.0
+
+    @property
+    def swallowed_fraction(self) -> float:
+        """The sigma of the length in strain contours, over the counted one; at most 1."""
+        is_filled = np.interp(self.stray_contrast, STRAY_CONTRASTS, (0, 1))
+        return float(is_filled * np.interp(self.doubt, BLURRED_DOUBTS, (0, 1)))
 
 
 def assess_lines(
     counted: list[np.ndarray],
-    unsure: list[np.ndarray],
+    evidence: Evidence,
     n_pixels: float,
     working_pixel: float,
     pixel_size: float,
-    is_checked: bool = True,
-    stray_contrast: float = 0.0,
+    is_checked: bool = False,
 ) -> dict[str, Any]:
     """Return the fields of `ProjectedLines` that follow from lines in px of the given image."""
-    length = measure_lengths(counted).sum() / working_pixel
-    unsure_length = measure_lengths(unsure).sum() / working_pixel
-    area = n_pixels / working_pixel**2
-    error = estimate_length_error(length, unsure_length, area, is_checked, stray_contrast)
+    length = float(measure_lengths(counted).sum())
+    hidden = working_pixel * estimate_hidden_length(
+        length / working_pixel, n_pixels / working_pixel**2
+    )
+    false = FALSE_OF_DOUBTFUL * evidence.doubt * length
+    missed = hypot(
+        MISSED_OF_DOUBTFUL * evidence.doubt * length,
+        MISSED_OF_UNSURE * evidence.unsure_removed,
+        evidence.swallowed_fraction * length,
+    )
+    left = CHECKED_FRACTION if is_checked else 1.0
+    errors = {"false": left * false, "missed": left * missed, "hidden": OF_HIDDEN * hidden}
+    errors = {cause: float(error * pixel_size) for cause, error in errors.items()}
+
+    unsure = evidence.unsure_counted + evidence.unsure_removed
+    is_tangle = unsure > max(length, MAX_UNSURE_DENSITY * n_pixels / working_pixel)
+    is_withheld = not is_checked and (is_tangle or evidence.swallowed_fraction == 1)
     return {
-        "hidden_length": float(estimate_hidden_length(length, area) * working_pixel * pixel_size),
-        "length_error": float(error * working_pixel * pixel_size),
+        "hidden_length": float(hidden * pixel_size),
+        "length_error": np.nan if is_withheld else hypot(*errors.values()),
+        "length_errors": errors,
         "dislocation_index": continued_lines(counted, working_pixel).tolist(),
     }

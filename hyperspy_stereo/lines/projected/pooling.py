@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from itertools import combinations
 from math import hypot
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -10,6 +10,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import numpy as np
 import pandas as pd
 
+from hyperspy_stereo.lines.projected.budget import (
+    COUNTING,
+    FALSE,
+    HIDDEN,
+    MISSED,
+    SCATTER,
+    THICKNESS,
+)
+from hyperspy_stereo.lines.projected.length_errors import COMMON_FRACTION
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
@@ -17,7 +26,6 @@ from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-ERRORS = ("of_counting", "of_detection", "of_thickness")
 MICROMETRES_PER_METRE = 1e6
 MAX_SHARED_FRACTION = 0.02  # of an area, as along the border of two regions
 
@@ -26,7 +34,8 @@ class Mean(NamedTuple):
     """The density of some areas, with the parts of its 1-sigma.
 
     That of `sampling` is that of the `scatter` between them, which has some degrees of `freedom`,
-    or that of counting if it is larger. The other two are common to all areas.
+    or that which counting and the detection of each image give, if that is larger. The other two
+    are common to all areas. The `budget` splits the same error by its causes.
     """
 
     density: float = np.nan
@@ -35,6 +44,7 @@ class Mean(NamedTuple):
     thickness: float = np.nan
     scatter: float = np.nan
     freedom: float = np.nan
+    budget: Mapping[str, float] = {}
 
     @property
     def error(self) -> float:
@@ -68,13 +78,11 @@ def _share_area(first: ProjectedLines, second: ProjectedLines) -> bool:
 
 
 def describe_area(result: ProjectedLines) -> dict[str, float]:
-    """Return the density of a result, its volume in m³, and its `ERRORS`."""
+    """Return the density of a result, its volume in m³, and the parts of its error."""
     return {
         "density": result.density,
         "volume": result.area * result.thickness * METRES[result.units] ** 3,
-        "of_counting": result._counting_error(),
-        "of_detection": result._detection_error(),
-        "of_thickness": result.density * result.thickness_error / result.thickness,
+        **result._split_error(),
     }
 
 
@@ -84,11 +92,24 @@ def average_areas(areas: pd.DataFrame) -> Mean:
     mean = float(weights @ areas.density)
     squares = weights @ weights
     by_scatter = hypot(*weights * (areas.density - mean)) / np.sqrt((1 - squares) or 1.0)
-    by_counting = hypot(*weights * areas.of_counting)
+    by_counting = hypot(*weights * areas[COUNTING])
     if mean == 0:  # the upper limit is that of the whole area
-        by_counting = 1 / np.sum(1 / areas.of_counting)
-    common = weights @ areas.of_detection, weights @ areas.of_thickness
-    return Mean(mean, max(by_scatter, by_counting), *common, by_scatter, 1 / squares - 1)
+        by_counting = 1 / np.sum(1 / areas[COUNTING])
+    # Only a part of the false and missed length is alike in all images; the rest averages out.
+    common = {cause: COMMON_FRACTION * (weights @ areas[cause]) for cause in (FALSE, MISSED)}
+    own_fraction = np.sqrt(1 - COMMON_FRACTION**2)
+    own = {cause: own_fraction * hypot(*weights * areas[cause]) for cause in common}
+    expected_scatter = hypot(by_counting, *own.values())
+    sampling = max(by_scatter, expected_scatter)
+    budget = {
+        COUNTING: by_counting,
+        SCATTER: np.sqrt(sampling**2 - expected_scatter**2),
+        THICKNESS: weights @ areas[THICKNESS],
+        **{cause: hypot(common[cause], own[cause]) for cause in common},
+        HIDDEN: weights @ areas[HIDDEN],
+    }
+    detection = hypot(*common.values(), budget[HIDDEN])
+    return Mean(mean, sampling, detection, budget[THICKNESS], by_scatter, 1 / squares - 1, budget)
 
 
 def pool_densities(results: list[ProjectedLines]) -> pd.DataFrame:

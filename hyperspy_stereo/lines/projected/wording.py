@@ -20,6 +20,8 @@ def list_figures(result: ProjectedLines) -> list[tuple[str, str]]:
     figures = [("density", result._describe_density())] if result._has_thickness else []
     if corrected := describe_corrected_density(result):
         figures.append(("with invisible lines", corrected))
+    if result._has_thickness and result.density > 0:
+        figures.append(("its error", describe_budget(result)))
     area = result._with_unit(result.area, power=2)
     if result.picture is not None:
         area += f", {result.picture.is_valid.mean():.0%} of the image"
@@ -35,6 +37,13 @@ def list_figures(result: ProjectedLines) -> list[tuple[str, str]]:
         error = f" ± {result.thickness_error:.3g}" if result.thickness_error else ""
         figures.append(("thickness", f"{result.thickness:.4g}{error} {result.units}"))
     return figures
+
+
+def describe_budget(result: ProjectedLines) -> str:
+    """Return the relative error by each cause, and what would lower it most."""
+    errors = result._split_error().items()
+    parts = [f"{cause} {error / result.density:.0%}" for cause, error in errors if error]
+    return f"{', '.join(parts)}. {result.error_advice}"
 
 
 def describe_corrected_density(result: ProjectedLines) -> str:

@@ -62,16 +62,15 @@ def describe_methods(result: ProjectedLines) -> str:
         hidden = result._with_unit(result.hidden_length)
         sentences.append(f"Crowding is expected to hide {hidden}, which are added to L.")
     if result._has_thickness and result.lines and np.isfinite(result.density):
-        causes = ["counting the lines"]
-        causes += ["false and missed lines"] * bool(result.length_error)
-        causes += ["the thickness"] * bool(result.thickness_error)
+        causes = "counting"
+        causes += ", the thickness" * bool(result.thickness_error)
+        causes += " and false, missed and hidden lines" * bool(result.length_error)
         error = f" ± {result.thickness_error:.3g}" if result.thickness_error else ""
         sentences.append(
             f"With a foil thickness of t = {result.thickness:.4g}{error} {result.units}, and all "
             "line directions assumed equally frequent, the density is 4L/(πAt) = "
             f"{result._describe_density()} (Bailey and Hirsch, Phil. Mag. 5, 1960, 485). The error "
-            f"is that of {' and of '.join(causes)}; lines that are invisible in this image are "
-            "not included."
+            f"includes {causes}. Lines that are invisible in this image are not included."
         )
         if corrected := describe_corrected_density(result):
             sentences.append(f"With those lines, the density is {corrected}.")

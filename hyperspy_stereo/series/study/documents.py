@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 MAX_PAIRED_SPECIMENS = 4  # more are compared only with the first
 MAX_LISTED_FAILURES = 5
 SHEET_IMAGES, SHEET_DPI = 6, 130
+BUDGET_NOTE = "The parts of each 1σ, relative to the density. Their squares add up."
 HEADS = {"length_um": "length (µm)", "area_um2": "area (µm²)", "thickness_nm": "thickness (nm)"}
 PLOT_CAPTION = (
     "Each dot is one area. The error of a mean includes their scatter, the detection and the "
@@ -51,13 +52,13 @@ def list_omissions(images: pd.DataFrame) -> list[str]:
     if len(failed):
         causes = [f"{name}: {cause}" for name, cause in failed.head(MAX_LISTED_FAILURES).items()]
         texts.append(
-            f"{len(failed)} of {len(images)} images have failed, and are left out; images() has "
-            f"all causes. {' '.join(causes)}"
+            f"{len(failed)} of {len(images)} images have failed, and are left out; the table of "
+            f"the images has all causes. {' '.join(causes)}"
         )
     if n_bare := (images.status == NO_THICKNESS).sum():
         texts.append(
             f"{n_bare} of {len(images)} images have no thickness, and so no density. Give it in "
-            'the notes, or as thickness="150 nm".'
+            "the notes, or as an argument for all images."
         )
     return texts
 
@@ -66,7 +67,7 @@ def list_doubts(images: pd.DataFrame, with_omissions: bool = True) -> list[str]:
     """Return all that a reader of a study must mind."""
     texts = list_omissions(images) if with_omissions else []
     if len(unsure := images.index[images.status == UNSURE]):
-        texts.append(f"Most lines are unsure in {', '.join(unsure)}. Check them in edit().")
+        texts.append(f"Most lines are unsure in {', '.join(unsure)}. Check them in the editor.")
     if len(warned := images.index[images.warnings != ""]):
         names = ", ".join(
             [*warned[:MAX_LISTED_FAILURES], *["…"] * (len(warned) > MAX_LISTED_FAILURES)]
@@ -142,13 +143,14 @@ def describe_methods(study: Study) -> str:
         else "Lines with g·b = 0 are not included.",
         "The images of one area were averaged, and the areas of a specimen were weighted by their "
         "volumes. Its error (1σ) is that of the scatter between the areas, or of counting if that "
-        "is larger, with those of false and missed lines and of the thickness.",
+        "is larger, with that of the thickness, and with the part of false, missed and hidden "
+        "lines that the images have in common.",
     ]
     if len(counts) > 1:
         sentences.append(
             "Ratios have 95 % intervals by Welch's approximation for their logarithms. The "
-            "specimens are taken to share the error of the thickness, and most of that of the "
-            "detection."
+            "specimens are taken to share the error of the thickness, and most of the common error "
+            "of the detection."
         )
     if n_left_out := len(study._images) - len(images):
         sentences.append(f"Images that gave no density were left out ({n_left_out}).")
@@ -169,6 +171,7 @@ def write_report(study: Study, path: str | Path) -> Path:
         + html_paragraphs(f"Corrections were {text}." for _, text in list_corrections(study))
         + html_paragraphs(list_doubts(study._images), "warning")
         + plot,
+        "Errors": _render_budget(study),
         "Methods": html_paragraphs([study.methods]),
         "The most doubtful images": Markup().join(sheets[:1]),
     }
@@ -183,6 +186,13 @@ def write_report(study: Study, path: str | Path) -> Path:
     sources = [f"{len(images)} micrographs"]
     page = render("report", "Dislocation densities", "", sources, open_sections, folded)
     return write_file(path, page)
+
+
+def _render_budget(study: Study) -> str:
+    table = study.error_budget()
+    advice = [f"{name}: {text}" for name, text in table.pop("advice").items()]
+    percentages = table.map(lambda part: f"{part:.0%}", na_action="ignore").reset_index()
+    return table_html(percentages, "", BUDGET_NOTE) + html_paragraphs(advice)
 
 
 def _render_images(images: pd.DataFrame) -> str:
@@ -260,6 +270,7 @@ def _list_sheets(study: Study) -> dict[str, pd.DataFrame]:
             lines.append(table.rename(columns={"length": "length_nm", "x": "x_nm", "y": "y_nm"}))
     return {
         "specimens": study.specimens().assign(density_units="m^-2").reset_index(),
+        "errors": study.error_budget().reset_index(),
         "ratios": pd.DataFrame(map(vars, _compare_all(study))),
         "areas": study.areas().reset_index(),
         "images": study.images().reset_index(),

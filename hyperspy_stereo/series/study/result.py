@@ -9,9 +9,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
 import pandas as pd
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.lines.projected import budget
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.progress import DELAY_SECONDS, shows_progress
@@ -70,7 +72,7 @@ class Study:
 
     def images(self) -> pd.DataFrame:
         """Return a row for each image; `status` says why one has failed, or is unsure."""
-        table = self._images.drop(columns=["doubt", "volume", *statistics.ERRORS])
+        table = self._images.drop(columns=["doubt", "volume", *budget.OF_IMAGE])
         return table if self._is_corrected else table.drop(columns="visible_fraction")
 
     def areas(self) -> pd.DataFrame:
@@ -82,7 +84,9 @@ class Study:
 
         `density` is the mean of its `areas`, weighted by their volumes. `density_error` is 1-sigma
         by the scatter between them, or by counting if that is more, by the detection, and by the
-        thickness. With a crystal, `corrected_density` includes the invisible lines, if all vectors
+        thickness; see :meth:`error_budget`.
+
+        With a crystal, `corrected_density` includes the invisible lines, if all vectors
         of a kind are equally frequent. `remark` says why a number is missing.
         """
         areas = {"density": statistics.tabulate_areas(self._images)}
@@ -99,6 +103,24 @@ class Study:
             row |= {"checked": used.checked.sum(), "left_out": len(images) - len(used)}
             rows.append(row | {"remark": remark})
         return pd.DataFrame(rows).set_index("specimen")
+
+    def error_budget(self) -> pd.DataFrame:
+        """Return the error of each specimen by each cause, as a fraction of its density.
+
+        The squares of the causes add up to that of the `total`. `advice` says what would lower it
+        most. The scatter between areas is what exceeds that of counting and of the detection.
+        """
+        areas, rows = statistics.tabulate_areas(self._images), {}
+        for name, images in self._images.groupby("specimen", sort=False):
+            mean, remark = statistics.average_specimen(areas, str(name))
+            errors = pd.Series({**mean.budget, "total": mean.error}) / (mean.density or np.nan)
+            advice = remark
+            if mean.budget:
+                advice = budget.advise(mean.budget, mean.density, images.checked.all())
+            rows[name] = {**errors, "advice": advice}
+        columns = [budget.COUNTING, budget.SCATTER, *budget.OF_IMAGE[1:], "total", "advice"]
+        table = pd.DataFrame(rows.values(), index=list(rows), columns=columns)
+        return table.rename_axis("specimen")
 
     @property
     def _is_corrected(self) -> bool:

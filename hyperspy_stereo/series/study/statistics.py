@@ -10,8 +10,8 @@ import pandas as pd
 from scipy import stats
 
 from hyperspy_stereo.image.fingerprint import is_same_image
-from hyperspy_stereo.lines.projected.length_errors import OF_STRAY_CONTRAST
-from hyperspy_stereo.lines.projected.pooling import ERRORS, Mean, average_areas, describe_area
+from hyperspy_stereo.lines.projected.budget import OF_IMAGE as ERRORS
+from hyperspy_stereo.lines.projected.pooling import Mean, average_areas, describe_area
 from hyperspy_stereo.runtime.summaries import printable
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.series.study.images import Outcome
@@ -19,9 +19,9 @@ from hyperspy_stereo.series.study.notes import Entry
 from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 CONFIDENCE = 0.95
-# Assumed, between the false and the missed fractions of two specimens; the scatter between areas
-# contains what differs from image to image.
+# Assumed, between the common errors of the detection in two specimens.
 DETECTION_CORRELATION = 0.9
+OF_WITHHELD = 2.0  # the sigma of an unsure image, over its counted and its unsure length
 UNSURE, NO_THICKNESS = "unsure until it is checked", "no thickness"
 
 
@@ -78,7 +78,7 @@ def _describe(result: ProjectedLines) -> dict[str, object]:
     length, to_um = result.total_length, METRES[result.units] * 1e6
     status = ""
     if np.isnan(result.length_error):  # to leave out a tangle would lower the mean
-        error = OF_STRAY_CONTRAST[-1] * (length + result.hidden_length + result.unsure_length)
+        error = OF_WITHHELD * (length + result.hidden_length + result.unsure_length)
         result, status = replace(result, length_error=error), UNSURE
     doubtful_length = result.length_error + result.removed_length / 2
     row: dict[str, object] = {
@@ -160,7 +160,7 @@ def compare_specimens(areas: pd.DataFrame, names: Sequence[str], is_common: bool
 
 def estimate_factor(first: Mean, second: Mean, is_common: bool, correlation: float) -> float:
     """Return the factor by which a ratio may be off; `correlation` is that of the detection."""
-    densities, *errors, freedoms = np.array([first, second]).T
+    densities, *errors, freedoms = np.array([first[:-1], second[:-1]]).T
     sampling, detection, thickness, scatter = errors / densities
     level = (1 + CONFIDENCE) / 2
     # Few areas tell their scatter poorly (Welch and Satterthwaite), but counting is known.

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import measure_lengths
+from hyperspy_stereo.lines.projected import budget
 from hyperspy_stereo.lines.projected.wording import CONFIRMATION, list_figures
 from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.summaries import format_with_error, printable
@@ -81,6 +82,8 @@ class ProjectedLines:
         The dislocation that each line is a part of, followed through crossings.
     visible_fraction : float
         Fraction of the Burgers vectors with g·b ≠ 0; NaN without a crystal and g.
+    length_errors : dict
+        The parts of `length_error`, by "false", "missed" and "hidden".
     """
 
     lines: list[np.ndarray]
@@ -97,6 +100,7 @@ class ProjectedLines:
     length_error: float = 0.0
     dislocation_index: list[int] = field(default_factory=list)
     visible_fraction: float = np.nan
+    length_errors: dict[str, float] = field(default_factory=dict)
 
     @cached_property
     def line_lengths(self) -> np.ndarray:
@@ -130,9 +134,31 @@ class ProjectedLines:
 
         Without any line, twice this error is the upper limit of the density, at 95 %.
         """
+        return float(np.linalg.norm(list(self._split_error().values())))
+
+    def error_budget(self) -> pd.DataFrame:
+        """Return the `error` by each cause, also `relative` to the density; their squares add up.
+
+        The rows are counting, the thickness, and false, missed and hidden lines.
+        """
+        import pandas as pd
+
+        table = pd.DataFrame({"error": self._split_error()}).rename_axis("cause")
+        return table.assign(relative=table.error / (self.density or np.nan))
+
+    @property
+    def error_advice(self) -> str:
+        """What would lower `density_error` most, in one sentence."""
+        return budget.advise(self._split_error(), self.density, self.is_checked)
+
+    def _split_error(self) -> dict[str, float]:
+        parts = self.length_errors or {"false": 1.0, "missed": 1.0}  # before format 3
+        lengths = np.array([parts.get(cause, 0.0) for cause in ("false", "missed", "hidden")])
+        fractions = lengths / (np.linalg.norm(lengths) or 1.0)
+        of_detection = fractions * self.length_error * self._density_per_length()
         of_thickness = self.density * self.thickness_error / self.thickness
-        errors = self._counting_error(), self._detection_error(), of_thickness
-        return float(np.linalg.norm(errors))
+        errors = self._counting_error(), of_thickness, *of_detection.tolist()
+        return dict(zip(budget.OF_IMAGE, errors, strict=True))
 
     @property
     def corrected_density(self) -> float:
@@ -150,9 +176,6 @@ class ProjectedLines:
             return MAX_UNSEEN_LINES / 2 * mean_length * self._density_per_length()
         whole = np.bincount(self.dislocation_index or range(len(self.lines)), self.line_lengths)
         return self.density * float(np.linalg.norm(whole) / (whole.sum() or 1.0))
-
-    def _detection_error(self) -> float:
-        return self.length_error * self._density_per_length()
 
     @property
     def density_units(self) -> str:
@@ -190,8 +213,10 @@ class ProjectedLines:
         """Return a table of the densities of this image and of others, with their mean at the end.
 
         The mean is weighted by the volumes. Its error is that of the scatter between the images,
-        and at least that of counting. The errors of the detection and of the thickness are taken
-        to be common to all. ``ProjectedLines.pool([a, b, c])`` is the same as ``a.pool([b, c])``.
+        and at least that of counting. The error of the thickness is taken to be common to all, and
+        so is a part of that of the detection.
+
+        ``ProjectedLines.pool([a, b, c])`` is the same as ``a.pool([b, c])``.
 
         Raises
         ------

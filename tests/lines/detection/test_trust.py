@@ -81,3 +81,13 @@ def test_in_very_much_noise_all_lines_are_lost():
 def test_wrong_shapes():
     with pytest.raises(ValueError, match="shape"):
         line_statistics(np.zeros((8, 8)), np.zeros((8, 9)))
+
+
+def test_a_binning_beyond_the_scale_does_not_crowd_the_lines():
+    line = np.tile(np.arange(120) % 30 == 15, (120, 1)).astype(float)
+    image = np.random.default_rng(0).normal(100 - 50 * line, 1)
+
+    def warn(**options):
+        return " ".join(warnings_for(image, line, binning=2, **options))
+
+    assert "within 8 px of a line" in warn() and "densely" not in warn(scale=1 / 1.6)

@@ -157,12 +157,27 @@ class Corrected:
                 line_reasons += [reason] * len(parts)
         return lines, line_reasons
 
-    def list_unsure(self) -> list[np.ndarray]:
-        """Return the counted and the removed lines in the area that no correction has settled."""
+    def list_unsure(self, is_counted: bool) -> list[np.ndarray]:
+        """Return the counted or the removed lines in the area that no correction has settled."""
         pieces = self.detected.pieces
         is_as_detected = (self.is_counted == (pieces.doubts < 0)) & (self.marks == 0)
-        lines = self._join(pieces.is_unsure & is_as_detected & ~self.is_deleted)
+        is_unsure = pieces.is_unsure & is_as_detected & ~self.is_deleted
+        lines = self._join(is_unsure & (self.is_counted == is_counted))
         return [part for line in lines for part in self.area.clip(line)]
+
+    def measure_doubt(self, by_eye: float) -> float:
+        """Return the mean probability of no line along those that count.
+
+        Lines that were accepted or drawn have at most the doubt `by_eye`.
+        """
+        detected = self.detected
+        piece = detected.piece_of_point
+        doubts = 1 - nearest_values(detected.lines.line, detected.points)
+        is_accepted = (self.marks == TRUE) | (detected.pieces.doubts > 0)
+        doubts = np.where(is_accepted[piece], np.minimum(doubts, by_eye), doubts)
+        counts = self.is_counted[piece] & nearest_values(self.area.is_valid, detected.points)
+        doubts = np.append(doubts[counts], np.full(sum(map(len, self.drawn)), by_eye))
+        return float(doubts.mean()) if len(doubts) else by_eye
 
     def _join(self, is_chosen: np.ndarray) -> list[np.ndarray]:
         pieces = self.detected.pieces

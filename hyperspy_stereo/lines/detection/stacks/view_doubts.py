@@ -57,7 +57,8 @@ def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[
     image = binned(fill_missing(image[rows]), binning)
     probability = binned_maximum(lines.line[rows], binning)
     boundary = binned(lines.boundary[rows], binning) if is_judged else None
-    return warnings_for(image, probability, lines.threshold, boundary, binning)
+    scale = min(lines.decisions.scale, 1.0)
+    return warnings_for(image, probability, lines.threshold, boundary, binning, scale)
 
 
 def _judge_scale(lines: ImageLines) -> list[str]:

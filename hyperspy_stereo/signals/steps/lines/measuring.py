@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length
+from hyperspy_stereo.geometry.polyline import measure_lengths
 from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
@@ -19,7 +20,13 @@ from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
 from hyperspy_stereo.lines.detection.stacks.stored_decisions import write_decisions
 from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel
 from hyperspy_stereo.lines.projected.foil import Thickness
-from hyperspy_stereo.lines.projected.length_errors import assess_lines, measure_stray_contrast
+from hyperspy_stereo.lines.projected.length_errors import (
+    BY_EYE_DOUBT,
+    OTHER_DETECTOR_DOUBT,
+    Evidence,
+    assess_lines,
+    measure_stray_contrast,
+)
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.runtime.doubt_records import doubts_of, drop_doubts, name_subject, write_record
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts
@@ -130,14 +137,19 @@ class Measurement:
         stereo = self._record["Stereo"] | ({"edits": list(edits)} if edits else {})
         if edits:
             drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
-        counted, unsure = state.list_counted(), state.list_unsure()
+        counted = state.list_counted()
+        unsure = state.list_unsure(is_counted=True), state.list_unsure(is_counted=False)
         sizes = state.area.n_pixels, state.detected.working_pixel, self.pixel_size
         is_valid = state.area.is_valid[::step, ::step]
         thickness, thickness_error = self._thickness.over(is_valid)
-        # Masks are the work of an eye too.
-        is_by_eye = stereo.get("Detection", {}).get("method") in BY_EYE
-        is_checked = bool(edits) or is_by_eye
-        stray_contrast = 0.0 if is_by_eye else self._stray_contrast
+        detection = stereo.get("Detection", {})
+        is_by_eye = detection.get("method") in BY_EYE  # masks are the work of an eye too
+        evidence = Evidence()
+        if not is_by_eye:
+            is_calibrated = "encoder" in detection.get("weights", {})  # as the default detector is
+            doubt = state.measure_doubt(BY_EYE_DOUBT) if is_calibrated else OTHER_DETECTOR_DOUBT
+            of_counted, of_removed = (measure_lengths(each).sum() for each in unsure)
+            evidence = Evidence(doubt, of_counted, of_removed, self._stray_contrast)
         return ProjectedLines(
             lines=self.picture.to_positions(counted),
             area=state.area.n_pixels * self.pixel_size**2,
@@ -146,10 +158,10 @@ class Measurement:
             units=self.units,
             removed_lines=self.picture.to_positions(removed),
             removed_causes=causes,
-            unsure_lines=self.picture.to_positions(unsure),
+            unsure_lines=self.picture.to_positions([*unsure[0], *unsure[1]]),
             picture=self.picture._replace(is_valid=is_valid),
             visible_fraction=self._visible_fraction,
-            **assess_lines(counted, unsure, *sizes, is_checked, stray_contrast),
+            **assess_lines(counted, evidence, *sizes, is_checked=bool(edits) and not is_by_eye),
             provenance=self._record | {"Stereo": stereo},
         )
 
