@@ -21,11 +21,12 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
-FORMAT, VERSION = "hyperspy_stereo projected lines", 2
+FORMAT, VERSION = "hyperspy_stereo projected lines", 3
 LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
 # Version 1 lacks these:
 SCALARS += ["hidden_length", "length_error", "dislocation_index", "visible_fraction"]
+SCALARS += ["length_errors"]  # from version 3, like the map of the thickness
 
 
 def save_lines(result: ProjectedLines, path: str | Path, overwrite: bool) -> Path:
@@ -69,7 +70,8 @@ def read_archive(path: str | Path, with_picture: bool = True) -> dict[str, Any]:
             names = archive.keys() & {"origin", "signs"}
             axes: dict[str, Any] = {name: tuple(archive[name].tolist()) for name in names}
             picture = Picture(archive["grey"], archive["is_valid"], *sizes)
-            fields["picture"] = picture._replace(all_pixels=archive.get("all_pixels"), **axes)
+            maps = {name: archive[name] for name in archive.keys() & {"all_pixels", "thickness"}}
+            fields["picture"] = picture._replace(**maps, **axes)
         return fields
 
 

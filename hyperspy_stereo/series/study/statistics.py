@@ -10,8 +10,8 @@ import pandas as pd
 from scipy import stats
 
 from hyperspy_stereo.image.fingerprint import is_same_image
-from hyperspy_stereo.lines.projected.length_errors import OF_STRAY_CONTRAST
-from hyperspy_stereo.lines.projected.pooling import ERRORS, Mean, average_areas, describe_area
+from hyperspy_stereo.lines.projected.budget import OF_IMAGE as ERRORS
+from hyperspy_stereo.lines.projected.pooling import Mean, average_areas, describe_area
 from hyperspy_stereo.runtime.summaries import printable
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.series.study.images import Outcome
@@ -19,9 +19,9 @@ from hyperspy_stereo.series.study.notes import Entry
 from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 CONFIDENCE = 0.95
-# Assumed, between the false and the missed fractions of two specimens; the scatter between areas
-# contains what differs from image to image.
+# Assumed, between the common errors of the detection in two specimens.
 DETECTION_CORRELATION = 0.9
+OF_WITHHELD = 2.0  # the sigma of an unsure image, over its counted and its unsure length
 UNSURE, NO_THICKNESS = "unsure until it is checked", "no thickness"
 
 
@@ -63,19 +63,22 @@ def tabulate_images(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -
         result = outcomes[entry.name]
         row = {"image": entry.name, "specimen": entry.row.specimen, "area": area}
         row["g"] = " ".join(map(str, entry.row.g or ()))
-        rows.append(row | ({"status": result} if isinstance(result, str) else _describe(result)))
+        rows.append(
+            row
+            | ({"status": result, "warnings": ""} if isinstance(result, str) else _describe(result))
+        )
     numbers = ["density", "density_error", "lines", "length_um", "area_um2", "thickness_nm"]
     further = ["visible_fraction", "checked", "doubt", "status", "warnings", "volume", *ERRORS]
     table = pd.DataFrame(rows, columns=["image", "specimen", "area", "g", *numbers, *further])
     table["checked"] = table.checked.eq(True)
-    return table.fillna({"warnings": ""}).set_index("image")
+    return table.set_index("image")
 
 
 def _describe(result: ProjectedLines) -> dict[str, object]:
     length, to_um = result.total_length, METRES[result.units] * 1e6
     status = ""
     if np.isnan(result.length_error):  # to leave out a tangle would lower the mean
-        error = OF_STRAY_CONTRAST[-1] * (length + result.hidden_length + result.unsure_length)
+        error = OF_WITHHELD * (length + result.hidden_length + result.unsure_length)
         result, status = replace(result, length_error=error), UNSURE
     doubtful_length = result.length_error + result.removed_length / 2
     row: dict[str, object] = {
@@ -97,18 +100,21 @@ def _describe(result: ProjectedLines) -> dict[str, object]:
 def _name_areas(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -> list[str]:
     """Return the area of each image: that of its notes, of the same picture, or its own name."""
     areas: list[str] = []
-    earlier_images: list[tuple[str | None, str, str]] = []
+    earlier_images: list[tuple[Entry, str, str]] = []
     for entry in entries:
         result, area = outcomes[entry.name], entry.row.area or entry.name
         if not isinstance(result, str):
             fingerprint = result.provenance["Stereo"]["fingerprint"]
-            copies = (
-                name
-                for specimen, other, name in earlier_images
-                if specimen == entry.row.specimen and is_same_image(fingerprint, other)
-            )
-            area = next(copies, area)
-            earlier_images.append((entry.row.specimen, fingerprint, area))
+            for other, other_fingerprint, other_area in earlier_images:
+                if not is_same_image(fingerprint, other_fingerprint):
+                    continue
+                if other.row.specimen != entry.row.specimen:
+                    raise ValueError(
+                        f"{other.name} of {other.row.specimen} and {entry.name} of "
+                        f"{entry.row.specimen} are the same picture: remove the copy."
+                    )
+                area = other_area
+            earlier_images.append((entry, fingerprint, area))
         areas.append(area)
     return areas
 
@@ -154,7 +160,7 @@ def compare_specimens(areas: pd.DataFrame, names: Sequence[str], is_common: bool
 
 def estimate_factor(first: Mean, second: Mean, is_common: bool, correlation: float) -> float:
     """Return the factor by which a ratio may be off; `correlation` is that of the detection."""
-    densities, *errors, freedoms = np.array([first, second]).T
+    densities, *errors, freedoms = np.array([first[:-1], second[:-1]]).T
     sampling, detection, thickness, scatter = errors / densities
     level = (1 + CONFIDENCE) / 2
     # Few areas tell their scatter poorly (Welch and Satterthwaite), but counting is known.

@@ -157,12 +157,27 @@ class Corrected:
                 line_reasons += [reason] * len(parts)
         return lines, line_reasons
 
-    def list_unsure(self) -> list[np.ndarray]:
-        """Return the counted and the removed lines in the area that no correction has settled."""
+    def list_unsure(self, is_counted: bool) -> list[np.ndarray]:
+        """Return the counted or the removed lines in the area that no correction has settled."""
         pieces = self.detected.pieces
         is_as_detected = (self.is_counted == (pieces.doubts < 0)) & (self.marks == 0)
-        lines = self._join(pieces.is_unsure & is_as_detected & ~self.is_deleted)
+        is_unsure = pieces.is_unsure & is_as_detected & ~self.is_deleted
+        lines = self._join(is_unsure & (self.is_counted == is_counted))
         return [part for line in lines for part in self.area.clip(line)]
+
+    def measure_doubt(self, by_eye: float) -> float:
+        """Return the mean probability of no line along those that count.
+
+        Lines that were accepted or drawn have at most the doubt `by_eye`.
+        """
+        detected = self.detected
+        piece = detected.piece_of_point
+        doubts = 1 - nearest_values(detected.lines.line, detected.points)
+        is_accepted = (self.marks == TRUE) | (detected.pieces.doubts > 0)
+        doubts = np.where(is_accepted[piece], np.minimum(doubts, by_eye), doubts)
+        counts = self.is_counted[piece] & nearest_values(self.area.is_valid, detected.points)
+        doubts = np.append(doubts[counts], np.full(sum(map(len, self.drawn)), by_eye))
+        return float(doubts.mean()) if len(doubts) else by_eye
 
     def _join(self, is_chosen: np.ndarray) -> list[np.ndarray]:
         pieces = self.detected.pieces
@@ -224,18 +239,22 @@ class Corrected:
 
     def keep(self, *vertices: ArrayLike) -> Corrected:
         """Count only what is in this polygon, or in another one that is kept."""
-        polygon = check_polygon(_check_positions(vertices))
-        if not (fill_polygon(polygon, self.area.detected.shape) & self.area.detected).any():
-            raise ValueError(_MISSES_THE_AREA)
+        polygon = self._check_polygon(vertices)
         return self._with_area(replace(self.area, kept=(*self.area.kept, polygon)))
 
     def exclude(self, *vertices: ArrayLike) -> Corrected:
         """Count neither the lines nor the area of a polygon."""
+        polygon = self._check_polygon(vertices)
+        return self._with_area(replace(self.area, excluded=(*self.area.excluded, polygon)))
+
+    def _check_polygon(self, vertices: Sequence[ArrayLike]) -> np.ndarray:
         polygon = check_polygon(_check_positions(vertices))
-        area = replace(self.area, excluded=(*self.area.excluded, polygon))
-        if area.n_pixels == self.area.n_pixels:
-            raise ValueError(_MISSES_THE_AREA)
-        return self._with_area(area)
+        if not (fill_polygon(polygon, self.area.detected.shape) & self.area.detected).any():
+            raise ValueError(
+                "This polygon contains none of the area that counts, so nothing was changed. Its "
+                "vertices are x and y in px of the image."
+            )
+        return polygon
 
     def _with_area(self, area: Area) -> Corrected:
         if area.n_pixels == 0:
@@ -272,12 +291,6 @@ class Corrected:
         n_covered = np.bincount(detected.piece_of_point, _is_near(detected.points, line, pixel))
         is_covered = n_covered > MIN_SAME_FRACTION * n_points
         return replace(self, drawn=(*self.drawn, line), is_deleted=self.is_deleted | is_covered)
-
-
-_MISSES_THE_AREA = (
-    "This polygon contains none of the area that counts, so nothing was changed. Its vertices are "
-    "x and y in px of the image."
-)
 
 
 def _is_near(points: np.ndarray, line: np.ndarray, working_pixel: float) -> np.ndarray:
