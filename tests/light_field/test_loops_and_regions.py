@@ -95,9 +95,12 @@ def test_the_volume_that_was_searched_has_no_vacuum_and_part_of_a_boundary():
     assert "25% of it is vacuum" in edge and "second grain" in grain and "22 mrad" in bending
 
 
-def test_a_fault_is_told_although_the_network_is_unsure_of_it():
+def test_a_fault_is_told_whole_if_the_network_is_sure_of_a_part_of_it():
     regions = np.full((3, SIDE, SIDE), 0.05)
     regions[channels.FAULT, :3] = 0.3
+    assert findings_of(replace(volume_with_loops(), regions=regions), bending=0.0) == {}
+
+    regions[channels.FAULT, 0, :4] = 0.6
     findings = findings_of(replace(volume_with_loops(), regions=regions), bending=0.0)
     assert findings == {"planar_faults": 3 / SIDE}
 
