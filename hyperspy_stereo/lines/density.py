@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import LineSet
 
 NOT_CHOSEN = "not chosen"  # the reason why a selection has left lines out
+TAKEN_OUT = "taken out"  # and why `keep` has
+ALONG_PARALLAX = "along the parallax"  # and why true lines of a pair have no depth
 LACKS_EVIDENCE = "is_from_table"  # below metadata.Stereo, of lines whose series or match is lost
 TABLE_DENSITY = "density_of_table"  # beside it: the density of those lines as they were saved
 ASK_FOR_GRAIN = "withheld, as a boundary crosses the field of view: give one grain as roi"
@@ -189,9 +191,17 @@ def _density_with_errors(
     if is_chosen is not None:
         counted *= is_chosen[network.line_index]
     lengths = np.bincount(whole[network.line_index], counted)
+    lengths *= 1 + _measure_depthless_ratio(network)
     each = lengths / volume / METRES.get(network.units, 1.0) ** 2
     density = float(each.sum())
     return density, float(np.linalg.norm(each) / (density or 1.0)), of_thickness
+
+
+def _measure_depthless_ratio(network: LineSet) -> float:
+    """Return the length along the parallax, which a pair leaves out, over that with a depth."""
+    lengths = {reason: length for reason, (_, length) in network._rejected.items()}
+    with_depth = lengths.get("kept", 0) + lengths.get(TAKEN_OUT, 0)
+    return lengths.get(ALONG_PARALLAX, 0) / with_depth if with_depth else 0.0
 
 
 def counted_points(network: LineSet) -> np.ndarray:

@@ -10,6 +10,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
+from hyperspy_stereo.lines.density import TAKEN_OUT
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines, require_depths
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 
 
-def selected_part(network: AnyLines, points: ArrayLike, reason: str = "taken out") -> AnyLines:
+def selected_part(network: AnyLines, points: ArrayLike, reason: str = TAKEN_OUT) -> AnyLines:
     """The network of chosen points.
 
     A line that loses points in its middle becomes two; single points are left out, as they are no
@@ -67,12 +68,12 @@ def selected_part(network: AnyLines, points: ArrayLike, reason: str = "taken out
     return _take_points(network, wanted, reason, keeps_labels=False)
 
 
-def labelled_part(network: AnyLines, is_kept: np.ndarray, reason: str = "taken out") -> AnyLines:
+def labelled_part(network: AnyLines, is_kept: np.ndarray, reason: str = TAKEN_OUT) -> AnyLines:
     """Like `selected_part`, but the longest part of each line keeps its number and its name."""
     return _take_points(network, is_kept, reason, keeps_labels=True)
 
 
-def selected_lines(network: AnyLines, lines: ArrayLike, reason: str = "taken out") -> AnyLines:
+def selected_lines(network: AnyLines, lines: ArrayLike, reason: str = TAKEN_OUT) -> AnyLines:
     """Return the network of the lines with some indices, which keep their numbers."""
     return labelled_part(network, np.isin(network.line_index, lines), reason)
 
@@ -118,7 +119,7 @@ def lines_in_space(network: AnyLines, wanted: str) -> AnyLines:
 
 
 def tally_rejected(
-    network: LineSet, kept: np.ndarray, reason: str = "taken out"
+    network: LineSet, kept: np.ndarray, reason: str = TAKEN_OUT
 ) -> dict[str, tuple[int, float]]:
     """Return the points and the length for each reason, if only some points (N,) are `kept`."""
     # Points and length along the image move from "kept" to the row of the reason.

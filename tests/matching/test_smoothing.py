@@ -96,6 +96,19 @@ def test_only_a_line_wholly_along_the_parallax_has_no_depth():
     assert drop_lines_along_parallax(lift(hooked, 3.0)).n_lines == 1
 
 
+def test_a_line_along_the_parallax_still_counts_for_the_density():
+    across, along = lift(BOWED, 3.0), lift(np.column_stack([ROWS, 50 + 0.05 * ROWS]), 5.0)
+    both = across.replaced(
+        points=np.vstack([across.points, along.points]),
+        line_index=np.repeat([0, 1], len(ROWS)),
+        sigma=np.tile(across.sigma, 2),
+        confidence=np.ones(2 * len(ROWS)),
+    ).set_foil_thickness(200)
+    placed = drop_lines_along_parallax(both)
+    assert placed.n_lines == 1
+    assert placed.density == pytest.approx(both.density)
+
+
 @pytest.mark.slow
 def test_the_plain_call_gives_smooth_lines():
     masks = np.zeros((2, 200, 128))

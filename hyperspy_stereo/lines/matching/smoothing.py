@@ -8,11 +8,11 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length, runs
 from hyperspy_stereo.geometry.views import parallax_axis, projection_matrices
+from hyperspy_stereo.lines.density import ALONG_PARALLAX
 from hyperspy_stereo.lines.line_set import AnyLines, LineSet
 from hyperspy_stereo.lines.matching.curves import CurveModel, MatchedCurve, sine_to_parallax
 from hyperspy_stereo.lines.selection import selected_part
 
-ALONG_PARALLAX = "along the parallax"  # a reason in `DislocationNetwork.rejected`
 # A line has a depth if it crosses the parallax at this angle, over this length or this fraction.
 MIN_CROSSING_DEG, MIN_CROSSING_PX, MIN_CROSSING_FRACTION = 15.0, 15.0, 0.1
 DEFAULT_MIN_LENGTH_PX = 10.0
