@@ -54,7 +54,7 @@ def main() -> None:
         scores = [add_noise(pair, fraction).topology_score() for fraction in NOISE_FRACTIONS]
         print(f"{name}, score:", *(f"{score.similarity:.2f}" for score in scores))
         print(f"{name}, F1:", *(f"{score.f1:.2f}" for score in scores))
-        print(f"{name}, time over one reconstruction: {measure_cost(pair):.1f}", flush=True)
+        print(f"{name}, time over one reconstruction: {measure_cost(pair):.2f}", flush=True)
 
 
 if __name__ == "__main__":

@@ -7,10 +7,9 @@ Each scan is reconstructed whole, with a sixth and a thirtieth of its electrons,
 step, and from two segmented detectors; each of these is calibrated by itself. Of two results whose
 true F1 at depth differs by over 0.1, the better one is chosen by
 
-score     the similarity of the two halves, as topology_score() gives it
-F1        the F1 of the same halves, which ignores what is connected
+score     the similarity of the recording and its half, as topology_score() gives it
+F1        the F1 of the same two, which ignores what is connected
 sigma     the median sigma of the whole result
-quality   the certainty of the whole result's lines, by which a ranking is ordered
 """
 
 from __future__ import annotations
@@ -63,14 +62,13 @@ def measure(views: StereoPair, truth: dict) -> dict[str, float]:
         "score": score.similarity,
         "F1": score.f1,
         "sigma": np.median(lines.sigma) if lines.n_lines else np.inf,
-        "quality": np.nan_to_num(score._self_check.quality),
         "time": cost,
     }
 
 
 def count_right_choices(table: pd.DataFrame) -> pd.Series:
     """Return the number of unequal pairs, and the fraction that each figure ranks rightly."""
-    figures = table[["score", "F1"]].assign(sigma=-table.sigma, quality=table.quality)
+    figures = table[["score", "F1"]].assign(sigma=-table.sigma)
     choices = []
     for _, of_specimen in table.groupby(level=0):
         for worse, better in combinations(of_specimen.true.sort_values().index, 2):
@@ -111,11 +109,13 @@ def main() -> None:
     print(f"medians of {len(paths)} scans; {n_refused} of their conditions were refused")
     print(medians.to_string(float_format="{:.2f}".format))
     n_pairs, *fractions = count_right_choices(table)
-    names = "score", "F1", "sigma", "quality"
+    names = "score", "F1", "sigma"
     listed = ", ".join(f"{name} {each:.2f}" for name, each in zip(names, fractions, strict=True))
     print(f"{n_pairs:.0f} pairs, ranked rightly: {listed}")
+    lowest = table.xs("whole", level=1).score.nsmallest(2)
+    print("lowest scores:", ", ".join(f"{name} {each:.2f}" for name, each in lowest.items()))
     print(f"kinder than the truth: {np.mean(table.score > table.true):.2f} of the scores")
-    print(f"time over that of one reconstruction: {table.time.median():.1f} in the median")
+    print(f"time over that of one reconstruction: {table.time.median():.2f} in the median")
 
 
 if __name__ == "__main__":

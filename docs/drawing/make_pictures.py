@@ -369,7 +369,7 @@ def topology() -> None:
 
 
 def reproducibility() -> None:
-    """Five doses ranked without a truth, and the two halves of one of them."""
+    """Five doses ranked without a truth, and one of them against its half."""
     import hyperspy.api as hs
 
     kinds = "line", "threading"

@@ -96,8 +96,7 @@ def _run_scan_example(out: Path) -> None:
         lines.plot(show=False).save_html(out / SCAN_VIEW)
     print_row(
         "one scan",
-        f"{lines.n_lines} lines; topology score {topology.similarity:.2f} between two halves of "
-        "the electrons",
+        f"{lines.n_lines} lines; topology score {topology.similarity:.2f} against half of the disc",
     )
     _print_accuracy(truth.score(lines), "the visible length")
 

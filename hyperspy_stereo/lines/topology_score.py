@@ -9,6 +9,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length, as_lengths
 from hyperspy_stereo.geometry.points import as_points
+from hyperspy_stereo.lines.density import ALONG_PARALLAX
 from hyperspy_stereo.lines.detection.scale import choose_mask_scale
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.matches import is_ring
@@ -29,7 +30,7 @@ from hyperspy_stereo.topology.verdict import Source, doubt_reference
 CONTACT_PX = 0.75  # within which an end touches a line
 # Of the size of lines that were typed in: their pixel size is 1, whatever their unit is.
 MAX_PIXEL_FRACTION = 0.01
-REASONS_FOR_NO_DEPTH = "unmatched", "low confidence"
+REASONS_FOR_NO_DEPTH = "unmatched", "low confidence", ALONG_PARALLAX
 
 
 def score_topology(
@@ -120,14 +121,14 @@ def _lines_in(network: LineSet, units: str) -> list[np.ndarray]:
     return network.split_by_line(factor * network.view_geometry.upright(network.points))
 
 
-def pair_halves(first: LineSet, second: LineSet) -> Halves:
-    """Return the lines of two halves of a recording, ready to be scored."""
+def pair_halves(whole: LineSet, half: LineSet) -> Halves:
+    """Return the lines of a recording and of its half, ready to be scored."""
     # In heavy noise only the clearest lines get a depth, and those few would agree well.
     placed = unplaced = 0.0
-    for network in (first, second):
+    for network in (whole, half):
         lengths = network.rejected.set_index("reason")["length"]
         placed += lengths.filter([CONFIRMED, UNCONFIRMED]).sum()
         unplaced += lengths.filter(REASONS_FOR_NO_DEPTH).sum()
     fraction = float(placed / (placed + unplaced)) if unplaced else 1.0
-    graphs = build_graph(first), build_graph(second)
-    return Halves(*graphs, first.pixel_size, first.units, Source.HALVES, fraction)
+    graphs = build_graph(whole), build_graph(half)
+    return Halves(*graphs, whole.pixel_size, whole.units, Source.HALVES, fraction, whole.sigma)

@@ -228,7 +228,7 @@ def plot_ranking(table: pd.DataFrame, ax: Axes | None = None) -> Axes:
     ax.vlines(positions, table.low, table.high, color="black", label="95 % interval")
     ax.hlines(table.chance, positions - 0.35, positions + 0.35, "black", ":", label="chance")
     ax.set_xticks(positions, [literal(label) for label in table.index])
-    ax.set(ylim=(0, 1.02), ylabel="similarity of two halves")
+    ax.set(ylim=(0, 1.02), ylabel="similarity to half of the recording")
     ax.legend(loc="lower center", bbox_to_anchor=(0.5, 1), ncols=2, frameon=False, fontsize="small")
     ax.spines[["top", "right"]].set_visible(False)
     return ax

@@ -30,7 +30,7 @@ from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.runtime.progress import announce, shows_progress
 from hyperspy_stereo.runtime.provenance import as_code, record_of, variable_name
 from hyperspy_stereo.runtime.view_entries import VOLUME, VOLUME_FRAME
-from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.renewal import ancestry, last_lines
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
@@ -50,6 +50,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.topology.weights import ScoreWeights
     from hyperspy_stereo.widgets.line_editor import LineEditor
     from hyperspy_stereo.widgets.single_image.editor import MicrographEditor
+
+MIN_CONFIDENCE = 0.5
 
 
 class DislocationMap(ViewStack):
@@ -196,7 +198,7 @@ class DislocationMap(ViewStack):
     def reconstruct(
         self,
         disparity_range: tuple[float, float] | None = None,
-        min_confidence: float = 0.5,
+        min_confidence: float = MIN_CONFIDENCE,
         min_length: Length | None = None,
         foil_thickness: Length | None = None,
         refine: str | None = "auto",
@@ -274,16 +276,13 @@ class DislocationMap(ViewStack):
         limits = min_confidence, min_length, foil_thickness
         confidence, min_length = check_line_limits(*limits, self._image_axes()[1])
         disparity_range = check_matching_settings(disparity_range, refine, matcher)
+        asks_for_matching = disparity_range is not None or (refine, matcher) != ("auto", "auto")
         clock = announce("Tracing the lines", show_progressbar)
         with watch_doubts(name_subject(self)) as doubts, clock:
             ancestry.warn_of_new_calibration(self)
             maps = compute_map(self, show_progressbar) if is_deferred(self) else self
             cores = None
             if maps.metadata.has_item(VOLUME):
-                asks_for_matching = disparity_range is not None or (refine, matcher) != (
-                    "auto",
-                    "auto",
-                )
                 cores = None if asks_for_matching else shown_cores(maps)
                 maps = without_volume(maps) if cores is None else maps
             if cores is None:
@@ -296,6 +295,8 @@ class DislocationMap(ViewStack):
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
         network.provenance = record_of(maps.metadata, settings, doubts)
         widen_void_depths(network)
+        if confidence == MIN_CONFIDENCE and min_length is None and not asks_for_matching:
+            last_lines.note_lines(self, network)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
     def _trace_lines(
@@ -439,7 +440,7 @@ class DislocationMap(ViewStack):
         crystal: Any = None,
         g: Any = None,
         disparity_range: tuple[float, float] | None = None,
-        min_confidence: float = 0.5,
+        min_confidence: float = MIN_CONFIDENCE,
         min_length: Length | None = None,
         foil_thickness: Length | None = None,
         refine: str | None = "auto",
@@ -500,7 +501,7 @@ class DislocationMap(ViewStack):
     ) -> TopologyScore | NetworkTopology | ConditionRanking:
         """Say how well the lines reproduce, or how well they agree with the masks of a truth.
 
-        Without a truth, the lines are detected and reconstructed again in two halves of the
+        Without a truth, the lines are detected and reconstructed again in half of the
         recording, as by :meth:`StereoPair.topology_score
         <hyperspy_stereo.StereoPair.topology_score>`, with the options of this map but without its
         edits. Images without incidences are scored one by one, in their plane.

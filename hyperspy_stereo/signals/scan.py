@@ -754,11 +754,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         tolerance: tuple[float, float] | None = None,
         show_progressbar: bool | None = None,
     ) -> NetworkTopology | ConditionRanking:
-        """Say how well the lines reproduce, by reconstructing two halves of the recording.
+        """Say how well the lines reproduce, by reconstructing them again from half the recording.
 
-        The halves have independent noise, as if each had half of the electrons. Errors that both
-        halves share go unseen, so use the score to compare conditions, and not as a measure of
-        accuracy.
+        That is the outer half of the disc of a scan, and else half of the electrons. Lines count
+        as far as their `sigma` puts them at their depth. A wrong calibration goes unseen, so use
+        the score to compare conditions, and not as a measure of accuracy.
 
         Parameters
         ----------
@@ -773,7 +773,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Returns
         -------
         NetworkTopology, or ConditionRanking for scans along a third navigation axis
-            Its `similarity` is 1 if both halves give the same lines, connected alike.
+            Its `similarity` is 1 if the half gives the same sure lines, connected alike.
 
         Examples
         --------

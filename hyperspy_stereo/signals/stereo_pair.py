@@ -35,7 +35,7 @@ from hyperspy_stereo.scan.segments.layout import (
     sort_images,
     warn_of_unsorted_quadrants,
 )
-from hyperspy_stereo.signals.renewal import ancestry
+from hyperspy_stereo.signals.renewal import ancestry, last_lines
 from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
@@ -572,6 +572,8 @@ class StereoPair(ViewStack):
             maps: Any = views._specialised()._detect_lines(method, settings, show_progressbar)
         if calibration is not None:
             calibrate_map(maps, *calibration)
+        elif method == AUTOMATIC and not settings:
+            last_lines.note_map(self, maps)
         return maps
 
     def _detect_lines(
@@ -591,11 +593,11 @@ class StereoPair(ViewStack):
         tolerance: tuple[float, float] | None = None,
         show_progressbar: bool | None = None,
     ) -> NetworkTopology | ConditionRanking:
-        """Say how well the lines reproduce, by reconstructing two halves of the recording.
+        """Say how well the lines reproduce, by reconstructing them again from half the recording.
 
-        The halves have independent noise, as if each had half of the electrons. Errors that both
-        halves share go unseen, so use the score to compare conditions, and not as a measure of
-        accuracy.
+        That is the outer half of the disc of a scan, and else half of the electrons. Lines count
+        as far as their `sigma` puts them at their depth. A wrong calibration goes unseen, so use
+        the score to compare conditions, and not as a measure of accuracy.
 
         Parameters
         ----------
@@ -610,7 +612,7 @@ class StereoPair(ViewStack):
         Returns
         -------
         NetworkTopology, or ConditionRanking for pairs along a second navigation axis
-            Its `similarity` is 1 if both halves give the same lines, connected alike.
+            Its `similarity` is 1 if the half gives the same sure lines, connected alike.
 
         Examples
         --------

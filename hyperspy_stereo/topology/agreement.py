@@ -54,6 +54,7 @@ class Agreement:
     depth_offset: float  # that was added to the reference
     # Of the length that was seen, which is in these networks at all; the rest counts as unmatched.
     placed_fraction: float = 1.0
+    sure_fraction: float = 1.0  # of that, whose depth is known within the tolerance
 
     @classmethod
     def of_graphs(cls, lines: LineGraph, reference: LineGraph, tolerance: Tolerance) -> Agreement:
@@ -104,7 +105,11 @@ class Agreement:
         points = np.column_stack([positions, positions @ slopes + signs[2] * heights])
         flipped = samples._replace(points=points)
         agreement = self._of_samples(flipped, self.reference.samples, self.tolerance)
-        return self.placed_fraction * float(agreement.total.similarity)
+        return self._credit * float(agreement.total.similarity)
+
+    @property
+    def _credit(self) -> float:
+        return self.placed_fraction * self.sure_fraction
 
     def _tally_tiles(self) -> np.ndarray:
         """Return the sums of a `Tally` in each tile of the field, (6, tiles)."""
@@ -115,7 +120,7 @@ class Agreement:
         lengths, counts = [], np.zeros((2, N_TILES**2))
         for samples, is_matched, breaks, *_ in (self.lines, self.reference):
             tiles = (N_TILES * (samples.points[:, :2] - corner) / size).astype(int) @ (1, N_TILES)
-            matched_lengths = self.placed_fraction * samples.lengths * is_matched
+            matched_lengths = self._credit * samples.lengths * is_matched
             lengths.append(np.bincount(tiles, matched_lengths, N_TILES**2))
             lengths.append(np.bincount(tiles, samples.lengths, N_TILES**2))
             branches = samples.branches[is_matched]

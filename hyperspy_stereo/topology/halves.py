@@ -1,4 +1,4 @@
-"""The lines in two halves of one recording, and their score against each other."""
+"""The lines of a recording and of its half, and their score against each other."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
+from scipy.special import erf
 
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
 from hyperspy_stereo.topology.networks import LineGraph
@@ -15,29 +16,44 @@ from hyperspy_stereo.topology.verdict import SelfCheck, Source
 
 
 class Halves(NamedTuple):
-    """The lines of two halves, and the size of the pixels in which they were found."""
+    """The lines of a recording and of its half, which were found in pixels of one size."""
 
-    first: LineGraph
-    second: LineGraph
+    whole: LineGraph
+    half: LineGraph
     pixel_size: float
     units: str
     source: Source
     placed_fraction: float = 1.0  # of the detected length, which has got a depth
+    sigma: np.ndarray | None = None  # of the depths of the whole's points
     self_check: SelfCheck | None = None
 
     def score(self, tolerance: Tolerance | None) -> NetworkTopology:
-        """Compare the halves, by default within their own tolerance."""
+        """Compare the two, by default within their own tolerance."""
         if tolerance is None:
             # Not the thickness of the foil: depths that have shrunk towards its middle would agree.
-            extent = np.mean([estimate_thickness(self.first), estimate_thickness(self.second)])
+            extent = np.mean([estimate_thickness(self.whole), estimate_thickness(self.half)])
             tolerance = choose_tolerance(self.pixel_size, float(extent))
-        agreement = Agreement.of_graphs(self.first, self.second, tolerance)
-        agreement = replace(agreement, placed_fraction=self.placed_fraction)
+        agreement = Agreement.of_graphs(self.whole, self.half, tolerance)
+        agreement = replace(
+            agreement,
+            placed_fraction=self.placed_fraction,
+            sure_fraction=self._estimate_sure_fraction(agreement.tolerance.depth),
+        )
         return NetworkTopology(
-            self.first,
-            self.second,
+            self.whole,
+            self.half,
             self.units,
             agreement=agreement,
             source=self.source,
             self_check=self.self_check,
         )
+
+    def _estimate_sure_fraction(self, tolerance: float) -> float:
+        """Return how much of the whole lies within a tolerance of its true depth, by its sigma.
+
+        Where the images tell little of a depth, any part of them gives the same guess.
+        """
+        if self.sigma is None or len(self.sigma) == 0:
+            return 1.0
+        with np.errstate(divide="ignore"):
+            return float(np.mean(erf(tolerance / (np.sqrt(2) * self.sigma))))

@@ -255,8 +255,8 @@ class NetworkTopology:
     """The pieces and loops of lines in space, and how well they agree with other lines.
 
     The other lines are a reference, for ``network.topology_score(reference)``. For
-    ``topology_score()`` of a scan, a pair or a map, the lines and their reference come from two
-    halves of the recording. A network alone is only described, and its scores are NaN.
+    ``topology_score()`` of a scan, a pair or a map, they come from half of the recording. A
+    network alone is only described, and its scores are NaN.
 
     Attributes
     ----------
@@ -265,9 +265,9 @@ class NetworkTopology:
         cut and each false join.
     f1 : float
         Harmonic mean of the fractions of both lengths that the other network has at that position.
-        For two halves, lines that were detected but got no depth count as well.
+        Against a half, lines without a depth or with an unsure one count as unmatched.
     estimate : float
-        For two halves, the F1 at depth that the lines of the whole recording estimate for
+        Against a half, the F1 at depth that the lines of the whole recording estimate for
         themselves; NaN for matched pairs and single images.
     chance : float
         The similarity of the same lines once they are flipped within their foil.
@@ -381,7 +381,7 @@ class ConditionRanking:
 
     @property
     def similarity(self) -> np.ndarray:
-        """(V,) agreement of the two halves under each condition; higher is better."""
+        """(V,) agreement of each recording with its half; higher is better."""
         return np.array([score.similarity for score in self._scores])
 
     @property
@@ -398,21 +398,14 @@ class ConditionRanking:
     def ranking(self) -> np.ndarray:
         """(V,) numbers of the conditions, the best one first; equal ones keep their order.
 
-        Scans and segments are ranked by the U-Net's certainty, which also sees errors that both
-        halves share. All else is ranked by `similarity`, and comes last if its depths are in doubt.
+        They are ranked by `similarity`, but come last if their depths are in doubt.
         """
-        if np.isfinite(self._quality).any():
-            return np.lexsort([self.final, -np.nan_to_num(self._quality)])
         return np.lexsort([self.final, self._is_void])
 
     @property
     def estimate(self) -> np.ndarray:
         """(V,) F1 at depth that each result estimates for itself; NaN if it has no reliable one."""
         return np.array([score.estimate for score in self._scores])
-
-    @property
-    def _quality(self) -> np.ndarray:
-        return np.array([score._self_check.quality for score in self._scores])
 
     @property
     def _is_void(self) -> np.ndarray:
@@ -476,13 +469,12 @@ class ConditionRanking:
             (str(self.labels[k]), dict(self[k]._describe().rows)["similarity"] + self._qualify(k))
             for k in self.ranking
         ]
-        order = "certainty" if np.isfinite(self._quality).any() else "similarity"
-        caption = f"ConditionRanking: similarity of two halves, best first by their {order}"
+        caption = "ConditionRanking: similarity of each recording to its half, the best first"
         return html_card(caption, rows, None, self._list_remarks())
 
     def _qualify(self, number: int) -> str:
         """Return the estimate of a condition, and whether it is in doubt, in brackets."""
-        estimate, _, is_void, _ = self[number]._self_check
+        estimate, _, is_void = self[number]._self_check
         parts = [f"{ESTIMATE} {estimate:.2f}"] if np.isfinite(estimate) else []
         parts += ["in doubt"] if is_void else []
         return f" ({', '.join(parts)})" if parts else ""

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 MAX_UNRELATED_SIMILARITY, MIN_LEAD_OVER_CHANCE = 0.5, 0.05
 NO_ACCURACY = (
-    "This score measures reproducibility. Errors that both halves share, such as a wrong "
-    "calibration, do not lower it."
+    "This score measures reproducibility. An error that the whole recording shares, such as a "
+    "wrong calibration, does not lower it."
 )
 ESTIMATE = "estimated F1 of the whole"
 WAYS_TO_A_SCORE = (
@@ -32,8 +32,8 @@ class Source(Enum):
     """What the two networks of a score are."""
 
     REFERENCE = "lines against a reference"
-    HALVES = "two halves of the recording"
-    HALVES_IN_PLANE = "two halves of the image, in its plane"
+    HALVES = "a recording against its half"
+    HALVES_IN_PLANE = "an image against half of its electrons, in its plane"
     MASK = "a mask against a ground truth"
 
     @property
@@ -75,14 +75,11 @@ class SelfCheck(NamedTuple):
         Their warnings of poor or mirrored depths.
     is_void : bool
         Whether one of these says that the depths are wrong, or no better than one depth.
-    quality : float
-        The figure behind the estimate, which ranks results also where that is withheld.
     """
 
     estimate: float = np.nan
     doubts: tuple[str, ...] = ()
     is_void: bool = False
-    quality: float = np.nan
 
     def added_to(self, description: Description) -> Description:
         """Return a description with the estimate below its score, and with the doubts."""
@@ -92,14 +89,14 @@ class SelfCheck(NamedTuple):
 
 
 def name_kinds(source: Source) -> dict[str, str]:
-    """Return what the reader is told for each kind of difference; neither half is the truth."""
+    """Return what the reader is told for each kind of difference; a half is no truth."""
     if source.has_reference:
         return {"lost": "lost", "added": "added", "cut": "cut", "joined": "falsely joined"}
     return {
-        "lost": "only in half 2",
-        "added": "only in half 1",
-        "cut": "joined only in half 2",
-        "joined": "joined only in half 1",
+        "lost": "only in the half",
+        "added": "only in the whole",
+        "cut": "joined only in the half",
+        "joined": "joined only in the whole",
     }
 
 
@@ -157,11 +154,13 @@ def describe_agreement(
         rows.append(
             ("seen, but left without a depth", f"{100 * (1 - agreement.placed_fraction):.0f} %")
         )
+    if agreement.sure_fraction < 1:
+        rows.append(("too unsure of its depth", f"{100 * (1 - agreement.sure_fraction):.0f} %"))
     rows.append(("tolerance", f"{lateral} in the image{in_depth}"))
     if source.has_reference:
         remarks = doubt_reference(agreement, chance, units)
     elif agreement.total.all_lines + agreement.total.all_reference == 0:
-        remarks = ["Neither half gives any lines."]
+        remarks = ["Neither the recording nor its half gives any lines."]
     else:
         remarks = [NO_ACCURACY]
     return Description(source.value, rows, remarks)

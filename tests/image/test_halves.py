@@ -1,10 +1,10 @@
-"""One image is split into two with independent noise."""
+"""An image gets the noise of half its dose."""
 
 import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.image.noise.halves import measure_noise, split_noise
+from hyperspy_stereo.image.noise.halves import halve_dose, measure_noise
 
 Y, X = np.mgrid[:200, :240]
 SPECIMEN = (100 + 4 * X) * (1 - 0.3 * np.exp(-(((Y + X / 3) % 40 - 20) ** 2) / 8))
@@ -15,12 +15,11 @@ def record(seed=0):
 
 
 @pytest.mark.parametrize(("gain", "offset"), [(1, 0), (0.003, 5), (-7, 0)])
-def test_halves_have_independent_noise_of_twice_the_variance(gain, offset):
-    halves = split_noise(gain * record()[None] + offset)
-    first, second = (((half[0] - offset) / gain - SPECIMEN) / np.sqrt(SPECIMEN) for half in halves)
+def test_half_the_dose_has_twice_the_variance(gain, offset):
+    half = halve_dose(gain * record()[None] + offset)[0]
+    noise = ((half - offset) / gain - SPECIMEN) / np.sqrt(SPECIMEN)
     for columns in (slice(20, 80), slice(160, 220)):
-        covariance = np.cov(first[:, columns].ravel(), second[:, columns].ravel())
-        np.testing.assert_allclose(covariance, 2 * np.eye(2), atol=0.25)
+        assert noise[:, columns].var() == pytest.approx(2, abs=0.25)
 
 
 def test_interpolation_does_not_hide_the_noise():

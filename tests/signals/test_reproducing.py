@@ -1,4 +1,4 @@
-"""The score without a reference: two halves of a scan, of segments, of a pair and of an image."""
+"""The score without a reference: the half of a scan, of segments, of a pair and of an image."""
 
 import gc
 import weakref
@@ -10,10 +10,12 @@ import hyperspy.api as hs
 import numpy as np
 import pytest
 
-from hyperspy_stereo import DislocationMap, Micrograph, StereoPair
+from hyperspy_stereo import DislocationMap, DislocationNetwork, Micrograph, StereoPair
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.lines.topology_score import pair_halves
 from hyperspy_stereo.topology.results import ConditionRanking
+from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import SelfCheck
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::UserWarning")]
@@ -90,7 +92,7 @@ def test_a_lazy_map_can_be_scored_once_it_is_computed(scan, of_scan):
     assert maps.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
 
 
-def test_a_ranking_of_scans_follows_their_estimates_and_shows_their_doubts(scan, of_scan):
+def test_a_ranking_of_scans_shows_their_estimates_and_their_doubts(scan, of_scan):
     record = scan.reconstruct().metadata.Stereo.Reconstruction
     assert of_scan.estimate == pytest.approx(
         harmonic_mean([record.estimated_recall, record.estimated_precision]), abs=0.01
@@ -121,6 +123,32 @@ def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     np.testing.assert_array_equal(stack.detect_dislocations().topology_score().final, ranking.final)
 
 
+def test_a_score_reuses_the_lines_of_its_pair_unless_anything_was_changed(pairs, monkeypatch):
+    pair = pairs[0].deepcopy()
+    maps = pair.detect_dislocations()
+    from_scratch = pair.topology_score().similarity
+    maps.reconstruct().rescale(pixel_size=7, units="nm")
+    traced, trace = [], DislocationMap._trace_lines
+    monkeypatch.setattr(
+        DislocationMap, "_trace_lines", lambda *given: traced.append(1) or trace(*given)
+    )
+    assert pair.topology_score().similarity == maps.topology_score().similarity == from_scratch
+    assert len(traced) == 2
+
+    pair.data[:, :40] = pair.data.mean()
+    assert pair.topology_score().similarity != from_scratch and len(traced) == 4
+
+
+def test_depths_that_are_unsure_lower_the_score_of_equal_lines():
+    points = np.linspace((0, 0, 0), (200, 100, 100), 50)
+    scores = []
+    for sigma in (1.0, 40.0):
+        lines = DislocationNetwork(points, np.zeros(50, int), np.full(50, sigma), units="nm")
+        scores.append(pair_halves(lines, lines).score(Tolerance(3, 40)))
+    assert [score.similarity for score in scores] == pytest.approx([1, 0.68], abs=0.01)
+    assert "too unsure of its depth: 32 %" in repr(scores[1])
+
+
 def test_a_map_of_a_pair_is_scored_with_its_own_options_also_from_a_file(pairs, tmp_path):
     pair = pairs[0]
     default = pair.topology_score()
@@ -141,7 +169,7 @@ def test_images_without_incidences_are_scored_in_their_plane(pairs):
 def test_a_recording_without_lines_scores_zero_and_says_why():
     noise = np.random.default_rng(0).normal(100, 1, (2, 64, 64))
     score = StereoPair.from_images(*noise, stereo_angle=5).topology_score()
-    assert score.similarity == 0 and "Neither half" in repr(score)
+    assert score.similarity == 0 and "Neither the recording nor its half" in repr(score)
 
 
 def test_drawn_masks_need_a_truth(pairs):

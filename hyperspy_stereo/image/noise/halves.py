@@ -1,8 +1,7 @@
-"""Two images with independent noise from one, as if each had recorded half of the electrons.
+"""An image as if it had recorded half of the electrons.
 
-If an image has the noise e, and n is drawn from the same normal distribution, then e + n and e - n
-are independent, and each has twice the variance: data fission (J. Leiner, B. Duan, L. Wasserman and
-A. Ramdas, J. Am. Stat. Assoc. 120 (2025) 135). That needs no counts, and keeps every pixel.
+If an image has the noise e, and n is drawn from the same normal distribution, then e + n has twice
+the variance. That needs no counts, and keeps every pixel.
 """
 
 from __future__ import annotations
@@ -17,17 +16,13 @@ MAX_LEVELS, MIN_BLOCKS_PER_LEVEL = 8, 400  # of intensity, at each of which nois
 MAX_MEASURED_BLOCKS = 20_000
 
 
-def split_noise(
-    images: np.ndarray, inside: np.ndarray | None = None, seed: int = 0
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return two halves of images (V, H, W); pixels that are not `inside` (H, W) stay alike."""
-    rng = np.random.default_rng(seed)
-    first, second = images.astype(np.float32), images.astype(np.float32)
-    for one, other in zip(first, second, strict=True):
-        noise = measure_noise(one, inside) * rng.standard_normal(one.shape, np.float32)
-        one += noise
-        other -= noise
-    return first, second
+def halve_dose(images: np.ndarray, inside: np.ndarray | None = None) -> np.ndarray:
+    """Return images (V, H, W) with twice their variance of noise, as far as they are `inside`."""
+    rng = np.random.default_rng(0)
+    noisier = images.astype(np.float32)
+    for image in noisier:
+        image += measure_noise(image, inside) * rng.standard_normal(image.shape, np.float32)
+    return noisier
 
 
 def measure_noise(image: np.ndarray, inside: np.ndarray | None = None) -> np.ndarray:

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 ATTACHED_IMAGES = "Stereo.Detection.images"
-SURVEY_OF_WHOLE = "Stereo.survey_of_whole"  # in the views of half of the electrons
+SURVEY_OF_WHOLE = "Stereo.survey_of_whole"  # in the views of half of a recording
 ROTATION_SIGMA = "Stereo.scan_rotation_sigma"
 THRESHOLD = 0.5
 MIN_SCAN_PX = 16

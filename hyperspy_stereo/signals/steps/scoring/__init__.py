@@ -1,1 +1,1 @@
-"""The topological score of signals: against masks, or between two halves of a recording."""
+"""The topological score of signals: against masks, or against half of their recording."""

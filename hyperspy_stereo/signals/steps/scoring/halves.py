@@ -1,23 +1,22 @@
-"""The lines in two halves of a recording, found by the very method that reads the whole."""
+"""Half of a recording, and how to find its lines by the method that reads the whole."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.image.inputs.checks import finite_image, image_array
-from hyperspy_stereo.image.noise.halves import split_noise
+from hyperspy_stereo.image.noise.halves import halve_dose
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.view_entries import RECORDED, VOLUME
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.steps import light_field
-from hyperspy_stereo.signals.steps.detecting import OPTIONS, detected, in_memory
+from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, OPTIONS, detected, in_memory
 from hyperspy_stereo.signals.steps.few_views import segment_geometry
 from hyperspy_stereo.signals.steps.few_views.detecting import (
     Detection,
@@ -32,16 +31,19 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.lines.line_set import LineSet
+
 
 @dataclass(frozen=True, eq=False)
 class Recording:
     """Some `views`, which may be lazy, and how to `detect` the map of views like them.
 
-    The volume of a light field is kept with the `source`: its scan, or else its views.
+    The volume of a light field is kept with the `source`: its scan, or else its views. Without a
+    source, `detect` also takes further options of the detector of single images.
     """
 
     views: ViewStack
-    detect: Callable[[ViewStack], Any]
+    detect: Callable[..., Any]
     source: Signal2D | None = None
 
     @classmethod
@@ -62,14 +64,14 @@ class Recording:
             )
             views = views._deepcopy_with_new_data(views._recorded())
             del views.metadata.Stereo.Denoising
-        if len(views.metadata.get_item(light_field.GRID, default=())) == views.n_views:
+        if _is_light_field(views):
             return cls._of_light_field(views, {}, views if scan is None else scan)
         if views._lazy and views._origin is None:
             views = in_memory(views, False)
         views = segment_geometry.check_for_lines(views)
         detection = plan_detection(views, {})
         if detection is None:
-            return cls(views, partial(detect_lines, settings={}, show_progressbar=False))
+            return cls(views, lambda half, **options: detect_lines(half, options, False))
         return cls._of_detection(detection)
 
     @classmethod
@@ -86,7 +88,7 @@ class Recording:
         if method not in (*OPTIONS, light_field.LAYOUT) or not has_images:
             raise TypeError(
                 "This map was not made by detect_dislocations(), so its lines cannot be detected "
-                "again in two halves of its images. Give ground_truth, which must be a mask "
+                "again in half of its recording. Give ground_truth, which must be a mask "
                 "(H, W), a stack of masks or a DislocationMap."
             )
         views, settings = _restore_views(maps), _restore_settings(maps, method)
@@ -94,8 +96,8 @@ class Recording:
             return cls._of_light_field(views, settings, views)
         threshold = maps.metadata.Stereo.Detection.threshold
 
-        def detect(half: ViewStack) -> ViewStack:
-            half_map = detected(half, method, settings, False)
+        def detect(half: ViewStack, **options: Any) -> ViewStack:
+            half_map = detected(half, method, options | settings, False)
             half_map.metadata.Stereo.Detection.threshold = threshold
             return half_map
 
@@ -120,10 +122,18 @@ class Recording:
         """Return the recording with its views in memory."""
         return replace(self, views=in_memory(self.views, False)) if self.views._lazy else self
 
-    def split(self) -> list[ViewStack]:
-        """Return two stacks of views in memory, whose noise is independent.
+    def detect_half(self, whole: LineSet | None) -> Any:
+        """Return the map of half of the recording, at the scale that was chosen for the `whole`."""
+        record = {} if whole is None else whole.provenance["Stereo"]["Detection"]
+        if self.source is None and record.get("method") == DEFAULT_METHOD:
+            scale = float(np.mean(record["Decisions"]["scale"]))
+            return self.detect(self._halve(), scales=scale)
+        return self.detect(self._halve())
 
-        If the whole light field has been read, they share its lens and the plane of its foil.
+    def _halve(self) -> ViewStack:
+        """Return the outer half of a disc, or else all views with half of their electrons.
+
+        The rim suffers most from an aberration of the lens, which more electrons would not mend.
         """
         from hyperspy_stereo.engines.light_field.core_networks import last_survey
 
@@ -132,12 +142,19 @@ class Recording:
         for image in images:
             image_array(image, "a view")
             finite_image(image, "a view")
-        halves = split_noise(images, views._inside_scan())
-        stacks = [views._deepcopy_with_new_data(half.reshape(views.data.shape)) for half in halves]
-        for stack in stacks:
-            stack._origin = stack._ancestry = None
-            stack.metadata.set_item(light_field.SURVEY_OF_WHOLE, last_survey(self.source))
-        return stacks
+        if _is_light_field(views):
+            radii = np.hypot(*views.incidence.T)
+            images = images * (radii > np.median(radii))[:, None, None]
+        else:
+            images = halve_dose(images, views._inside_scan())
+        half = views._deepcopy_with_new_data(images.reshape(views.data.shape))
+        half._origin = half._ancestry = None
+        half.metadata.set_item(light_field.SURVEY_OF_WHOLE, last_survey(self.source))
+        return half
+
+
+def _is_light_field(views: ViewStack) -> bool:
+    return bool(len(views.metadata.get_item(light_field.GRID, default=())) == views.n_views)
 
 
 def _find_detection(maps: ViewStack) -> Detection:

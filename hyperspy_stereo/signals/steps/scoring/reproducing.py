@@ -1,4 +1,4 @@
-"""How well the lines of a recording reproduce: the score of its two halves against each other."""
+"""How well the lines of a recording reproduce: their score against those of its half."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ from hyperspy_stereo.image.inputs.limits import check_size
 from hyperspy_stereo.lines.record.void_depths import VOIDING_DOUBTS
 from hyperspy_stereo.lines.topology_score import CONTACT_PX, check_tolerance, pair_halves
 from hyperspy_stereo.runtime.doubt_records import doubts_of
-from hyperspy_stereo.runtime.doubts import collect_doubts
+from hyperspy_stereo.runtime.doubts import Doubt, collect_doubts
 from hyperspy_stereo.runtime.progress import announce, shows_progress, stages
 from hyperspy_stereo.runtime.view_entries import INCIDENCE
 from hyperspy_stereo.scan.calibration import scan_state
+from hyperspy_stereo.signals.renewal.last_lines import recall_lines
 from hyperspy_stereo.signals.steps.scoring.halves import Recording
 from hyperspy_stereo.signals.steps.scoring.masks import label_conditions
 from hyperspy_stereo.signals.time_series import for_each_frame
@@ -27,11 +28,11 @@ from hyperspy_stereo.topology.samples import Tolerance
 from hyperspy_stereo.topology.verdict import SelfCheck, Source
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.lines.line_set import LineSet
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.time_series import MapSeries
 
-STAGES = "Splitting the recording", "Reconstructing half 1", "Reconstructing half 2"
-OF_WHOLE = "Reconstructing the whole"
+STAGES = "Reconstructing the whole", "Reconstructing its half"
 Limits = tuple[float, float] | None
 Score = NetworkTopology | ConditionRanking
 
@@ -98,14 +99,14 @@ def _halve_scan(scan: Diffraction4DStereo, show: bool | None) -> list[Halves]:
     with announce("Reading the scan", show):
         scan._calibrate_for_views(False, show)
         recording = Recording.of_scan(scan)
-    return _trace_halves(recording, show)
+    return _trace_halves(recording, None, show)
 
 
 def _halve_views(views: ViewStack, show: bool | None) -> list[Halves]:
     views._check_images(1)
     with announce("Reading the views", show):
         recording = Recording.of_views(views)
-    return _trace_halves(recording, show)
+    return _trace_halves(recording, recall_lines(views), show)
 
 
 def _halve_map(maps: ViewStack, show: bool | None) -> list[Halves]:
@@ -116,52 +117,48 @@ def _halve_map(maps: ViewStack, show: bool | None) -> list[Halves]:
         )
     with announce("Reading the views", show):
         recording = Recording.of_map(maps)
-    return _trace_halves(recording, show)
+    return _trace_halves(recording, recall_lines(maps), show)
 
 
-def _trace_halves(recording: Recording, show: bool | None) -> list[Halves]:
-    """Return the halves of a recording in space, or those of each of its images in the plane."""
+def _trace_halves(recording: Recording, lines: LineSet | None, show: bool | None) -> list[Halves]:
+    """Return a recording and its half in space, or each of its images and its half in the plane.
+
+    The `lines` of the whole are reconstructed here, unless they are known.
+    """
     views = recording.views
     has_depths = views.n_views > 1 and views.metadata.has_item(INCIDENCE)
-    results = []
-    names = [OF_WHOLE, *STAGES] if has_depths else STAGES
-    with stages(names, "Reconstructed both halves", shows_progress(show)) as job:
+    with stages(STAGES, "Reconstructed", shows_progress(show)) as job:
         recording = recording.read()
-        self_check = _check_whole(recording) if has_depths else None
-        job.begin(STAGES[0])
-        for stage, half in zip(STAGES[1:], recording.split(), strict=True):
-            job.begin(stage)
-            with collect_doubts():  # of a dose that the user has never chosen
-                maps = recording.detect(half)
-                results.append(maps.reconstruct(show_progressbar=False) if has_depths else maps)
-    if self_check is not None:
-        return [pair_halves(*results)._replace(self_check=self_check)]
-    return [_pair_images(results, view) for view in range(views.n_views)]
+        with collect_doubts() as doubts:
+            maps = recording.detect(recording.views) if lines is None else None
+            if maps is not None and has_depths:
+                lines = maps.reconstruct(show_progressbar=False)
+        job.begin(STAGES[1])
+        with collect_doubts():  # of a recording that the user has never chosen
+            half = recording.detect_half(lines)
+            if lines is None:
+                return [_pair_images([maps, half], view) for view in range(views.n_views)]
+            halves = pair_halves(lines, half.reconstruct(show_progressbar=False))
+    return [halves._replace(self_check=_check_whole(lines, doubts))]
 
 
-def _check_whole(recording: Recording) -> SelfCheck:
-    """Return the estimate and the doubts of the lines that all electrons give."""
-    with collect_doubts() as of_lines:
-        lines = recording.detect(recording.views).reconstruct(show_progressbar=False)
-    doubts = {
-        each.code: each.text for each in [*doubts_of(recording.views), *of_lines] if each.code
-    }
+def _check_whole(lines: LineSet, new_doubts: Sequence[Doubt]) -> SelfCheck:
+    """Return the estimate and the doubts of the lines that the whole recording gives."""
+    doubts = {each.code: each.text for each in [*doubts_of(lines), *new_doubts] if each.code}
     record = lines.provenance["Stereo"]["Reconstruction"]
     recall, precision = (
         record.get(f"estimated_{name}") or np.nan for name in ("recall", "precision")
     )
     is_void = any(doubt in doubts for doubt in VOIDING_DOUBTS)
     estimate = 2 * recall * precision / (recall + precision)
-    return SelfCheck(
-        float(estimate), tuple(doubts.values()), is_void, record.get("quality", np.nan)
-    )
+    return SelfCheck(float(estimate), tuple(doubts.values()), is_void)
 
 
 def _pair_images(maps: Sequence[Any], view: int) -> Halves:
     pixel_size, units = maps[0]._image_axes()
     graphs = []
-    for half in maps:
-        lines = [np.pad(line, ((0, 0), (0, 1))) for line in half.measure(view=view).lines]
+    for each in maps:
+        lines = [np.pad(line, ((0, 0), (0, 1))) for line in each.measure(view=view).lines]
         graphs.append(LineGraph.of_lines(lines, CONTACT_PX * pixel_size))
     return Halves(graphs[0], graphs[1], pixel_size, units, Source.HALVES_IN_PLANE)
 
