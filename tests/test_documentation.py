@@ -153,7 +153,6 @@ REPEATED_CELLS = {
                 Cell(TUNED, "defects found"),
                 Cell(TUNED, "agree"),
                 Cell(TUNED, "contradict"),
-                Cell("after tuning, with answers", "agree"),
             ]
         ],
         "their authors state": [
