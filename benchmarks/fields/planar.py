@@ -72,7 +72,7 @@ def judge_answers(network: DislocationNetwork, truths: list[dict], chosen: tuple
             "is_true": is_true,
             "is_narrowed": in_set.any() and not in_set[shows[source]].all(),
             "size": len(answer.vectors),
-            "stated": answer.probability,
+            "stated": answer.set_probability,
             "is_right": is_true and in_set[votes.argmax()],
             "has_class": bool(answer.vector_class) and len(set(classes)) > 1,
             "is_class_right": is_true and answer.vector_class == classes[votes.argmax()],

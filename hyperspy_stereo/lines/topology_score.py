@@ -18,6 +18,7 @@ from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 from hyperspy_stereo.neural.tiles import binned_maximum
 from hyperspy_stereo.runtime.doubts import report_doubt
+from hyperspy_stereo.runtime.provenance import is_from_light_field
 from hyperspy_stereo.runtime.units import METRES
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
 from hyperspy_stereo.topology.agreement import Agreement, choose_tolerance, estimate_thickness
@@ -131,4 +132,7 @@ def pair_halves(whole: LineSet, half: LineSet) -> Halves:
         unplaced += lengths.filter(REASONS_FOR_NO_DEPTH).sum()
     fraction = float(placed / (placed + unplaced)) if unplaced else 1.0
     graphs = build_graph(whole), build_graph(half)
-    return Halves(*graphs, whole.pixel_size, whole.units, Source.HALVES, fraction, whole.sigma)
+    # Noise scatters matched depths, which the half shows. A network falls back on a guess instead.
+    is_by_network = is_from_light_field(whole.provenance.get("Stereo", {}))
+    sigma = whole.sigma if is_by_network else None
+    return Halves(*graphs, whole.pixel_size, whole.units, Source.HALVES, fraction, sigma)

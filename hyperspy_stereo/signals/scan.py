@@ -756,9 +756,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> NetworkTopology | ConditionRanking:
         """Say how well the lines reproduce, by reconstructing them again from half the recording.
 
-        That is the outer half of the disc of a scan, and else half of the electrons. Lines count
-        as far as their `sigma` puts them at their depth. A wrong calibration goes unseen, so use
-        the score to compare conditions, and not as a measure of accuracy.
+        That is the outer half of the disc of a scan, and else half of the electrons. Lines of scans
+        and segments count as far as their `sigma` puts them at their depth. A wrong calibration
+        goes unseen, so use the score to compare conditions, and not as a measure of accuracy.
 
         Parameters
         ----------

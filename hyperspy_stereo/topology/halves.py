@@ -24,7 +24,7 @@ class Halves(NamedTuple):
     units: str
     source: Source
     placed_fraction: float = 1.0  # of the detected length, which has got a depth
-    sigma: np.ndarray | None = None  # of the depths of the whole's points
+    sigma: np.ndarray | None = None  # of the whole's depths, if they may be guesses
     self_check: SelfCheck | None = None
 
     def score(self, tolerance: Tolerance | None) -> NetworkTopology:
@@ -49,10 +49,7 @@ class Halves(NamedTuple):
         )
 
     def _estimate_sure_fraction(self, tolerance: float) -> float:
-        """Return how much of the whole lies within a tolerance of its true depth, by its sigma.
-
-        Where the images tell little of a depth, any part of them gives the same guess.
-        """
+        """Return how much of the whole lies within a tolerance of its true depth."""
         if self.sigma is None or len(self.sigma) == 0:
             return 1.0
         with np.errstate(divide="ignore"):

@@ -144,6 +144,7 @@ def test_depths_that_are_unsure_lower_the_score_of_equal_lines():
     scores = []
     for sigma in (1.0, 40.0):
         lines = DislocationNetwork(points, np.zeros(50, int), np.full(50, sigma), units="nm")
+        lines.provenance = {"Stereo": {"Detection": {"method": "light field"}}}
         scores.append(pair_halves(lines, lines).score(Tolerance(3, 40)))
     assert [score.similarity for score in scores] == pytest.approx([1, 0.68], abs=0.01)
     assert "too unsure of its depth: 32 %" in repr(scores[1])

@@ -54,9 +54,9 @@ class SeriesBar:
     leads : Widget
         Buttons that lead to mistakes, for below the image.
     vector : Widget
-        The vector of the selected line and its candidates, for below the table.
+        The candidates for the vector of the selected line, for below the table.
     evidence : Widget
-        A button and a crop for each recording, for below all panes.
+        Its vector with the reason, and a button and a crop for each recording, for below all panes.
     """
 
     def __init__(
@@ -94,11 +94,10 @@ class SeriesBar:
         self.difference.tooltip = "A missing line is dark, and a false line is bright"
         return widgets.HBox([self.next_doubt, self.next_place, self.difference])
 
-    def _build_vector(self, on_vector: Callable[[str], Any]) -> widgets.VBox:
+    def _build_vector(self, on_vector: Callable[[str], Any]) -> widgets.HBox:
         frame = self._inspector.lines.crystal_frame
         candidates = series_of(self._inspector.lines, "inspect").candidates
         self._vectors = [frame.vector_label(uvw) for uvw in candidates] if frame else []
-        self.facts = widgets.HTML(layout={"height": f"{FACTS_HEIGHT_PX}px", "margin": "0 2px"})
         self.candidates = [widgets.Button() for _ in range(N_CANDIDATES)]
         for button in self.candidates:
             button.layout = rigid(CANDIDATE_PX) | {"display": "none"}
@@ -108,8 +107,7 @@ class SeriesBar:
             button.on_click(lambda button: on_vector(button.description))
         self.other = widgets.Dropdown(options=["set b…", *self._vectors], layout=rigid(82))
         self.other.observe(lambda _: self.other.index and on_vector(self.other.value), "value")
-        choices = widgets.HBox([*self.candidates, self.other])
-        return widgets.VBox([self.facts.add_class("stereo-text"), choices])
+        return widgets.HBox([*self.candidates, self.other])
 
     def _build_evidence(
         self, on_scan: Callable[[int], Any], on_crop: Callable[[int], Any]
@@ -129,7 +127,10 @@ class SeriesBar:
         self.scans = widgets.Dropdown(options=options, layout=rigid(column_px - 4))
         self.scans.layout.display = None if has_menu else "none"
         self.scans.observe(lambda change: on_scan(change["new"]), "value")
-        return widgets.VBox([widgets.HBox([*self._heads, self.scans]), self.crops.widget])
+        size = {"height": f"{FACTS_HEIGHT_PX}px", "max_width": f"{ROW_PX}px"}
+        self.facts = widgets.HTML(layout=size | {"margin": "0 2px", "overflow": "hidden auto"})
+        heads = widgets.HBox([*self._heads, self.scans])
+        return widgets.VBox([self.facts.add_class("stereo-text"), heads, self.crops.widget])
 
     def refresh(self) -> None:
         """Show the inspector's scan, and what is known of its selected line."""
@@ -168,7 +169,7 @@ class SeriesBar:
             self.crops.show(lines, row)
             length = f"{lines.line_lengths[number]:.4g} {escape(lines.units)}"
             self.facts.value = (
-                f"<b>Line {row.title}</b>: {length}; {describe_vector(lines, row)}<br>"
+                f"<b>Line {row.title}</b>: {length}; {describe_vector(lines, row)}. "
                 f"{describe_reason(row)}"
             )
             if self._vectors:
