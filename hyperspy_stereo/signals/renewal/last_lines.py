@@ -52,5 +52,8 @@ def recall_lines(views_or_maps: ViewStack) -> LineSet | None:
 def _digest(views: ViewStack) -> str | None:
     if views._lazy or not views.metadata.has_item(INCIDENCE):
         return None
-    threshold = views.metadata.get_item("Stereo.Detection.threshold")
-    return digest_of([type(views), views.data, threshold, *vars(views.view_geometry).values()])
+    # A map's record gains doubts after it is noted, and its threshold is the only setting left.
+    settings = views.metadata.get_item("Stereo.Detection.threshold")
+    if settings is None:
+        settings = views.metadata.as_dictionary()
+    return digest_of([type(views), views.data, settings, *vars(views.view_geometry).values()])
