@@ -93,6 +93,7 @@ SUBJECTS = {
         "unlabelled",
         "training",
     ],
+    "training": ["commands"],
     "particles": [
         "accuracy",
         "light-field",

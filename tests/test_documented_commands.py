@@ -3,14 +3,11 @@
 That takes minutes, so `make notebook-tests` runs this file, and `make test` does not.
 """
 
-import json
 import re
 import shlex
 import shutil
 import subprocess
 import sys
-from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,12 +19,6 @@ from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.simulation.files import write_dm4, write_mib
-from hyperspy_stereo.training import export
-from hyperspy_stereo.training.__main__ import main as run_training
-from hyperspy_stereo.training.config import CONFIGS
-from hyperspy_stereo.training.evaluation import command as evaluation
-from hyperspy_stereo.training.recipe import shards
-from hyperspy_stereo.training.recipe.labels import labelled_pair, write_labelled
 
 ROOT = Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
@@ -50,8 +41,8 @@ def smaller(words: list[str]) -> list[str]:
 
 def test_all_pages_with_commands_are_tested_here():
     pages = {page.name for page in DOCS.rglob("*.md") if commands(page)}
-    assert pages == {"index.md", "batches.md", "training.md", "contributing.md"}
-    assert [page.name for page in DOCS.rglob("*.md") if blocks(page, "json")] == ["training.md"]
+    assert pages == {"index.md", "batches.md", "contributing.md"}
+    assert [page.name for page in DOCS.rglob("*.md") if blocks(page, "json")] == []
 
 
 @pytest.mark.parametrize(
@@ -99,30 +90,3 @@ def test_jobs_and_batches(tmp_path, monkeypatch):
             assert len(networks) == (2 if arguments[0] == "batch" else 1)
             assert all(network.n_lines > 0 for network in networks)
             shutil.rmtree(out)
-
-
-def test_longer_training(tmp_path, monkeypatch):
-    page = DOCS / "other" / "training.md"
-    monkeypatch.chdir(tmp_path)
-    pair = stereo_pair()
-    masks = pair.detect_dislocations().mask()
-    write_labelled("training_data/mine", [labelled_pair(*pair.data, *masks)])
-    (changes,) = blocks(page, "json")
-    config = json.loads((CONFIGS / "detector.json").read_text("utf-8")) | json.loads(changes)
-    config["engine"] |= {"steps": 2, "warmup": 1, "learning_rate": 0.001, "workers": 0}
-    config["validation"] |= {"physical": 2, "crude": 2, "side": 192}
-    config["data"] |= {"batch": 2, "size": 128}
-    Path("mine.json").write_text(json.dumps(config))
-    monkeypatch.setattr(shards, "SHARD_SCENES", 2)  # --count is rounded up to whole shards
-    monkeypatch.setattr(export, "export_detector", partial(export.export_detector, scenes=4))
-    small_pairs = [replace(evaluation.POINT_PAIRS[0], side=192)]
-    monkeypatch.setattr(evaluation, "FROZEN_PAIRS", small_pairs)
-    monkeypatch.setattr(evaluation, "POINT_PAIRS", small_pairs)
-    monkeypatch.setattr("hyperspy_stereo.training.evaluation.detection.SIDE", 192)
-
-    more = {"shards": ["--side", "192", "--workers", "1"], "evaluate": ["--workers", "1"]}
-    for words in commands(page):
-        assert words[:3] == ["python", "-m", "hyperspy_stereo.training"]
-        arguments = smaller(words[3:]) + more.get(words[3], [])
-        assert run_training(arguments) == 0, arguments
-    assert pair.detect_dislocations(weights="weights/mine.safetensors").mask().any()

@@ -18,12 +18,12 @@ from scipy.spatial import cKDTree
 from skimage.feature import peak_local_max
 
 from benchmarks.columns.accuracy import FIELD, NEAR, recorded, simulate_image, truth_of
+from benchmarks.training.columns.specimens import place_on_slab
 from hyperspy_stereo import ColumnMap
 from hyperspy_stereo.columns import Optics, projected
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.simulation.crystallite import Crystallite, random_crystallite
-from hyperspy_stereo.training.columns.specimens import place_on_slab
 
 FIRST_SEED = 4_000_000  # seeds that no training takes
 SURFACE_ROW, BORDER_PX, PIXEL_NM = 72, 12, 0.025

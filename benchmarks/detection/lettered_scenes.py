@@ -16,12 +16,12 @@ from PIL import Image, ImageDraw, ImageFilter, ImageFont
 from scipy import ndimage
 
 from benchmarks.specimens.painted_examples import OF_DISLOCATIONS, OF_TEXTURE
+from benchmarks.training.recipe import lines2d, surroundings
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.line_appearance import random_appearance, random_style
+from benchmarks.training.recipe.painted import painted_scene
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe import lines2d, surroundings
-from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
-from hyperspy_stereo.training.recipe.painted import painted_scene
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 SIDE_PX = 320
 OVERSAMPLING = 2  # of the drawings, which gives them smooth edges

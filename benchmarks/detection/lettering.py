@@ -14,10 +14,10 @@ import numpy as np
 from scipy import ndimage
 
 from benchmarks.detection.lettered_scenes import letter_specimen, paint_specimen
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.lines.detection.area.lettering import find_lettering
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.polarity import find_polarity
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 FIRST_FIGURE_SEED, FIRST_FOIL_SEED = 5_920_000, 2_560_000
 TOLERANCE_PX = 5  # around a drawing

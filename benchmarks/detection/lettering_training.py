@@ -22,9 +22,9 @@ from benchmarks.detection.lettered_scenes import (
     paint_specimen,
     read_measured,
 )
+from benchmarks.training.muon import Muon
 from hyperspy_stereo.lines.detection.area import lettering
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
 from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 

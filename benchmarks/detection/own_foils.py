@@ -9,10 +9,10 @@ from PIL import Image
 from scipy import ndimage
 from scipy.special import expit
 
+from benchmarks.training.recipe import lines2d, surroundings
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.line_appearance import random_appearance, random_style
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe import lines2d, surroundings
-from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
 from hyperspy_stereo.training.recipe.scene import LINE
 
 MIN_CONTRAST = 0.05  # of a line that counts

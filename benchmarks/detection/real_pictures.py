@@ -13,8 +13,8 @@ from pathlib import Path
 
 import numpy as np
 
+from benchmarks.training.evaluation.scores import line_scores
 from hyperspy_stereo import Micrograph
-from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelme_scene
 
 

@@ -25,11 +25,11 @@ from benchmarks.detection.scenes import measured, simulated, store
 from benchmarks.detection.scenes.composing import Sources, compose_scene
 from benchmarks.detection.scenes.foil import IGNORE, LINE
 from benchmarks.detection.traced_pictures import list_traced, read_picture
+from benchmarks.training.evaluation.scores import line_scores
 from hyperspy_stereo.lines.detection.detector_weights import KIND, DetectorWeights
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.tracing import trace_centre_lines
 from hyperspy_stereo.neural.dinov2 import MODEL
-from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe import scene
 from hyperspy_stereo.weights.weight_files import ENCODER, FOLDER, save_weights
 

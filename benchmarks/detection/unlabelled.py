@@ -12,9 +12,9 @@ import tempfile
 import warnings
 from pathlib import Path
 
+from benchmarks.training.evaluation.scores import line_scores
 from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights, thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
-from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelme_scene
 
 N_LABELLED = 5

@@ -17,6 +17,9 @@ from sklearn.exceptions import ConvergenceWarning
 from sklearn.isotonic import IsotonicRegression
 from sklearn.neural_network import MLPClassifier, MLPRegressor
 
+from benchmarks.training.recipe.augment import pair_sample
+from benchmarks.training.recipe.shards import renderer_of
+from benchmarks.training.seeds import CALIBRATION
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
@@ -30,10 +33,7 @@ from hyperspy_stereo.simulation.geometric.scenes import (
     erase_pieces,
     stereo_scene,
 )
-from hyperspy_stereo.training.config import CALIBRATION
-from hyperspy_stereo.training.recipe.augment import pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, kept_scene
-from hyperspy_stereo.training.recipe.shards import renderer_of
 
 LOGGER = logging.getLogger(__name__)
 FOLDER = Path(confidence.__file__).parent

@@ -62,11 +62,11 @@ def kept(path: Path | None, make):
 
 def recorded(number: int, first: int, tilt: bool, side: int, samples: int, n_views: int = 2):
     """A pair as the frozen set draws it, from another seed, and all of its views."""
+    from benchmarks.training.evaluation.frozen import FROZEN_PAIRS, NOISE_LEVELS
+    from benchmarks.training.seeds import FROZEN
     from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
     from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
     from hyperspy_stereo.simulation.specimens import random_specimen
-    from hyperspy_stereo.training.config import FROZEN
-    from hyperspy_stereo.training.evaluation.frozen import FROZEN_PAIRS, NOISE_LEVELS
 
     recipe = replace(FROZEN_PAIRS[number % 24], seed=FROZEN.start + first + number)
     dose, gain, jitter = NOISE_LEVELS[recipe.noise]

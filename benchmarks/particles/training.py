@@ -12,6 +12,9 @@ from torch.nn import functional
 
 from benchmarks.particles.painted_micrographs import paint_micrograph
 from benchmarks.particles.training_crops import Crops, read_micrographs
+from benchmarks.training.export import read_run, write_weights
+from benchmarks.training.muon import Muon
+from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.particles.detection.unet_maps import (
     FLOW_X,
@@ -21,10 +24,8 @@ from hyperspy_stereo.particles.detection.unet_maps import (
     LOG_SIZE,
     OUTPUTS,
 )
-from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
+from hyperspy_stereo.training.config import EngineSettings, save_config
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
-from hyperspy_stereo.training.export import read_run, write_weights
-from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.weights.weight_files import FOLDER, restore
 
 VALIDATION_CROPS = 96

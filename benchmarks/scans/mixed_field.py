@@ -22,9 +22,9 @@ import pandas as pd
 from benchmarks.scans import proving_ground
 from benchmarks.scans.line_scores import TrueLines, line_scores
 from benchmarks.scans.proving_ground import ALLOY, FOLDER, load_scan, save_scan
+from benchmarks.training.light_field.labels import region_labels
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.simulation.specimens.deformed import usual_orientation
-from hyperspy_stereo.training.light_field.labels import region_labels
 
 SEED, SHAPE, PART_PX = 66_800, (256, 256), 64
 KIND = replace(ALLOY, crystals=("Ni",), features=("edge", "bent", "grain"), bending=(30, 30))

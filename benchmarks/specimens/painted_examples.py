@@ -22,16 +22,16 @@ from benchmarks.specimens.labels import (
     label_origins,
     measure_distances,
 )
+from benchmarks.training.recipe import look_alikes, surroundings
+from benchmarks.training.recipe.along_lines import cover_with_particles
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.line_appearance import random_appearance, random_style
+from benchmarks.training.recipe.lines2d import line_group, resampled
+from benchmarks.training.recipe.real_grounds import Ground, paint_picture, without_lines
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.lines.detection.features import Origin
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe import look_alikes, surroundings
-from hyperspy_stereo.training.recipe.along_lines import cover_with_particles
-from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
-from hyperspy_stereo.training.recipe.lines2d import line_group, resampled
-from hyperspy_stereo.training.recipe.real_grounds import Ground, paint_picture, without_lines
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, DISTRACTOR, IGNORE, LINE
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 SIDE_PX = 224
 MAX_LOOP_RADIUS_PX = 50.0

@@ -27,9 +27,9 @@ from benchmarks.specimens.painted_examples import (
     read_pictures,
 )
 from benchmarks.specimens.simulated_examples import simulate_examples
+from benchmarks.training.muon import Muon
 from hyperspy_stereo.lines.detection import features
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
 from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 

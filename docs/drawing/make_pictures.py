@@ -19,6 +19,8 @@ from skimage.morphology import skeletonize
 
 import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
+from benchmarks.training.evaluation.scores import line_scores
+from benchmarks.training.recipe.physical import scene_of
 from hyperspy_stereo import DislocationMap, DislocationNetwork
 from hyperspy_stereo.command import demo
 from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
@@ -45,8 +47,6 @@ from hyperspy_stereo.simulation.particles import (
     particle_views,
     segment_incidence,
 )
-from hyperspy_stereo.training.evaluation.scores import line_scores
-from hyperspy_stereo.training.recipe.physical import scene_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE
 from hyperspy_stereo.widgets import ContrastCase
 

@@ -14,10 +14,10 @@ import numpy as np
 
 from benchmarks.columns.interstitials import PIXEL, crystal_with_interstitials
 from benchmarks.columns.shapes import counted_particle
+from benchmarks.training.recipe.painted import painted_scene
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
 from hyperspy_stereo.training.detector.masking import hide_patches
-from hyperspy_stereo.training.recipe.painted import painted_scene
 
 FOLDER = Path(__file__).parents[1] / "pictures"
 

@@ -55,10 +55,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     arguments = list(sys.argv[1:] if arguments is None else arguments)
     os.environ.setdefault("MPLBACKEND", "agg")
     write_utf8()
-    if arguments[:1] == ["train"]:  # it reads its own options
-        from hyperspy_stereo.training.__main__ import main as train
-
-        return train(arguments[1:])
     parser = _parser()
     try:
         options = parser.parse_args(_with_negative_values_attached(arguments))
@@ -191,7 +187,6 @@ def _parser() -> argparse.ArgumentParser:
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
     study = commands.add_parser("study", help="compare the densities of specimens from micrographs")
-    commands.add_parser("train", help="train, export or evaluate the neural networks")
 
     examples = demo.add_mutually_exclusive_group()
     for name, recordings in (

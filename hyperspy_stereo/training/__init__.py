@@ -1,4 +1,1 @@
-"""Training of the networks, and their scores: data recipes, losses, loops, export.
-
-Run ``python -m hyperspy_stereo.training --help``.
-"""
+"""Training of a detector on a user's own labels, and the loop that it shares with benchmarks."""

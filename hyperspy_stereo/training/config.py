@@ -1,4 +1,4 @@
-"""Settings of a training run, read from JSON with strict keys, and the seeds that belong to it."""
+"""Settings of a training run, read from JSON with strict keys."""
 
 from __future__ import annotations
 
@@ -16,38 +16,6 @@ from hyperspy_stereo.files.writing import write_file
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
-
-
-TRAIN = range(1_000_000, 2_000_000)  #: physical scenes to train on
-VALID = range(2_000_000, 2_100_000)  #: physical scenes to monitor training with
-CALIBRATION = range(2_500_000, 2_600_000)  #: scenes that probabilities are calibrated on
-FROZEN = range(3_000_000, 3_001_000)  #: the frozen test set
-CRUDE = range(4_000_000, 4_100_000)  #: scenes of another renderer, to select checkpoints
-PAINTED = range(5_000_000, 6_000_000)  #: painted scenes to train on
-
-
-def training_seed(seed: int) -> int:
-    """Return the seed of a scene if that scene may be trained on.
-
-    Raises
-    ------
-    ValueError
-        If the seed belongs to a validation, calibration or test set, or to no set at all.
-
-    Examples
-    --------
-    >>> training_seed(1_000_000)
-    1000000
-    """
-    if seed not in TRAIN and seed not in PAINTED:
-        raise ValueError(
-            f"seed {seed} is not one to train on: take one of {TRAIN.start} to {TRAIN.stop - 1} "
-            f"(physical) or {PAINTED.start} to {PAINTED.stop - 1} (painted scenes)."
-        )
-    return int(seed)
-
-
-CONFIGS = Path(__file__).parent / "configs"  #: the committed configurations
 
 
 @dataclass(frozen=True)
@@ -120,38 +88,8 @@ class EngineSettings:
             raise ValueError(f"engine.minutes is {self.minutes}: give minutes above 0, or null.")
 
 
-def load_config[T: "DataclassInstance"](path: str | Path, kind: type[T]) -> T:
-    """Read a configuration from a JSON file.
-
-    Parameters
-    ----------
-    path : str or Path
-        A file, or the name of a committed configuration such as ``"detector"``.
-    kind : type
-        The dataclass to read.
-
-    Raises
-    ------
-    ValueError
-        If there is no such file, it is not JSON, or a key or value does not fit.
-
-    Examples
-    --------
-    >>> from hyperspy_stereo.training.detector.config import DetectorConfig
-    >>> load_config("detector_small", DetectorConfig).engine.threads
-    1
-    """
-    file = Path(path)
-    if not file.suffix and not file.exists():
-        file = next((other for other in CONFIGS.rglob("*.json") if other.stem == file.name), file)
-    if not file.is_file() and file.name == "config.json":
-        raise ValueError(
-            f"there is no training in {file.parent}: give the folder that a training wrote to, its "
-            "--out."
-        )
-    if not file.is_file():
-        known = ", ".join(sorted(other.stem for other in CONFIGS.rglob("*.json")))
-        raise ValueError(f"there is no configuration {path}: give a JSON file, or one of {known}.")
+def read_config[T: "DataclassInstance"](file: Path, kind: type[T]) -> T:
+    """Read the dataclass `kind` from a JSON file; refuse keys and values that do not fit."""
     try:
         values = json.loads(file.read_bytes())  # accepts byte-order marks, too
     except (UnicodeDecodeError, json.JSONDecodeError) as error:

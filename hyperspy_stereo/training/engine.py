@@ -25,7 +25,7 @@ from safetensors.torch import load_file, save_file
 
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.neural.device import working_precision
-from hyperspy_stereo.training.config import EngineSettings, load_config
+from hyperspy_stereo.training.config import EngineSettings, read_config
 
 LOGGER = logging.getLogger(__name__)
 Batch = Mapping[str, Any]
@@ -431,7 +431,7 @@ def check_folder(config: Any, out: str | Path, resume: bool) -> None:
     """Refuse a folder that a run of this configuration may not write to."""
     out = Path(out)
     if resume:
-        _refuse_changes(load_config(out / "config.json", type(config)), config, out)
+        _refuse_changes(read_config(out / "config.json", type(config)), config, out)
     elif (out / CHECKPOINT).exists():
         raise ValueError(
             f"{out} contains a run: add --resume to continue it, or give another folder."

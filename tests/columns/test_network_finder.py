@@ -5,11 +5,11 @@ import pytest
 from scipy.ndimage import gaussian_filter
 from scipy.spatial import cKDTree
 
+from benchmarks.training.columns.images import VALID, ImageSettings, draw
 from hyperspy_stereo.columns import find_by_network
 from hyperspy_stereo.columns.found import signal_to_noise
 from hyperspy_stereo.columns.neural_input import filter_fringes
 from hyperspy_stereo.datasets.atoms import _ceria
-from hyperspy_stereo.training.columns.images import VALID, ImageSettings, draw
 
 
 def test_training_images_repeat_and_show_their_columns():

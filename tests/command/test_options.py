@@ -18,7 +18,6 @@ SERIES = "series a.mib b.mib c.mib --crystal Ni"
         ("scan a.mib --scan b.mib", "Both a.mib and --scan b.mib"),
         ("pair a.tif b.tif --angle 8 --ang 9", "--angle is given twice"),
         ("batch jobs.csv --out results --out other", "--out is given twice"),
-        ("train shards --first 1 --first 2", "--first is given twice"),
         (f"{SERIES} --defocus-sign 1 --defocus-sign -1", "--defocus-sign is given twice"),
         (f"{SERIES} --shape 8,8 --shape 9,9", "3 scans and 2 times --shape"),
     ],

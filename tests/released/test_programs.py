@@ -1,4 +1,4 @@
-"""A program that follows the manual of 0.10.0 keeps working, unless the changelog gives its step.
+"""A program that follows the manual of 0.11.0 keeps working, unless the changelog lists a removal.
 
 ``names.json`` has the documented names with their parameters: a leading ``=`` marks one that is
 taken by name only, and a trailing ``?`` one with a default.
@@ -37,20 +37,30 @@ def calls(parameters):
         yield [], keywords | dict.fromkeys(positional)
 
 
-def list_announced_words():
-    """Return the words that stand as code in the changelog since that release."""
-    changelog = (DATA.parents[2] / "CHANGELOG.md").read_text(encoding="utf-8")
-    codes = re.findall(r"`([^`]+)`", changelog.partition("## 0.10.0")[0])
-    return set(re.findall(r"\w+", " ".join(codes)))
+def list_removed_words(changelog):
+    """Return the code before the first colon of each item of "Removed:" since that release."""
+    recent = changelog.partition("## 0.11.0")[0]
+    items = "".join(re.findall(r"^Removed:\s*((?:- .*\n)+)", recent, re.MULTILINE)).splitlines()
+    codes = [code for item in items for code in re.findall(r"`([^`]+)`", item.partition(": ")[0])]
+    return {code.rpartition(".")[2] for code in codes}
+
+
+def test_only_the_list_of_removals_excuses_a_name():
+    changelog = (
+        "Added:\n\n- `load` is faster.\n\nRemoved:\n\n- `old.gone` and `option`: use `new`.\n\n"
+        "## 0.11.0\n\nRemoved:\n\n- `older`: leave it out.\n"
+    )
+    assert list_removed_words(changelog) == {"gone", "option"}
 
 
 def test_every_documented_name_takes_the_calls_that_it_took():
-    announced, broken = list_announced_words(), []
+    announced = list_removed_words((DATA.parents[2] / "CHANGELOG.md").read_text(encoding="utf-8"))
+    broken = []
     for name, parameters in json.loads((DATA / "names.json").read_text()).items():
         try:
             thing = resolved(name)
         except ImportError, AttributeError:
-            if announced.isdisjoint(name.split(".")[-2:]):
+            if announced.isdisjoint(name.split(".")[-2:]):  # a member goes with its class
                 broken.append(name)
             continue
         if parameters is None or (inspect.isclass(thing) and issubclass(thing, Warning | Enum)):

@@ -2,14 +2,9 @@ import json
 
 import pytest
 
-from hyperspy_stereo.training.config import (
-    CONFIGS,
-    EngineSettings,
-    config_from,
-    load_config,
-    save_config,
-)
-from hyperspy_stereo.training.detector.config import DetectorConfig
+from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.stored_configs import CONFIGS, load_config
+from hyperspy_stereo.training.config import EngineSettings, config_from, save_config
 
 
 @pytest.mark.parametrize("name", ["detector", "detector_small"])

@@ -20,9 +20,9 @@ from benchmarks.detection.scenes.foil import (
     sometimes,
     step,
 )
+from benchmarks.training.recipe import look_alikes, surroundings
+from benchmarks.training.recipe.canvas import Canvas
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe import look_alikes, surroundings
-from hyperspy_stereo.training.recipe.canvas import Canvas
 
 Contrast = tuple[np.ndarray, np.ndarray]  # a change of the foil, and the mask of its area
 

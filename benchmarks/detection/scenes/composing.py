@@ -22,9 +22,9 @@ from benchmarks.detection.scenes.foil import (
     sometimes,
 )
 from benchmarks.detection.scenes.printing import print_scene
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe import scene
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 # How often each is the subject of a scene.
 SUBJECTS = {

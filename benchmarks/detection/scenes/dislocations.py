@@ -13,10 +13,11 @@ from scipy.spatial import Voronoi
 
 from benchmarks.detection.scenes.clutter import paint_boundary, paint_trace
 from benchmarks.detection.scenes.foil import HALF_WIDTH_PX, SIDE_PX, Foil, bump, sometimes, step
+from benchmarks.training.recipe import lines2d
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.line_appearance import random_appearance, random_style
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe import lines2d, scene
-from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
+from hyperspy_stereo.training.recipe import scene
 
 MAX_LINES = 90
 MIN_POINTS = 7

@@ -8,8 +8,8 @@ import numpy as np
 from PIL import Image
 from scipy import ndimage
 
+from benchmarks.training.recipe.canvas import Canvas
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe.canvas import Canvas
 
 SIDE_PX = 320
 # The kinds of clutter are in the order of the detector's outputs.

@@ -332,8 +332,8 @@ def _descriptors(
         weights = shipped_weights()
         if weights is None:
             raise ValueError(
-                "No weights of the descriptor come with this installation; train some with "
-                "`python -m hyperspy_stereo.training matcher` and give their path, or match with "
+                "No weights of the descriptor come with this installation; install the package "
+                "again, or match with "
                 'MatchSettings(descriptor="correlation").'
             )
     if isinstance(weights, Mapping):

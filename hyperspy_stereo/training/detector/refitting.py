@@ -12,8 +12,7 @@ from hyperspy_stereo.lines.detection.adaptation import Maps, mix
 from hyperspy_stereo.lines.detection.detector_weights import fit_calibration
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.detector.examples import TOLERANCE_PX, Example
-from hyperspy_stereo.training.detector.validation import scored_pixels
-from hyperspy_stereo.training.recipe.scene import LINE
+from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE
 
 FRACTIONS = (0.5, 0.75, 1.0)  # weights of the adapted network in the mean with the starting one
 MIN_FRACTION_GAIN = 0.01  # F1, for which a larger of these is taken
@@ -72,3 +71,16 @@ def _calibration_through(
     at_level = np.interp(level, raw, measured)
     right = np.interp(measured, [measured[0], at_level, 1], [0, threshold, 1])
     return {"raw": raw.tolist(), "right": right.round(6).tolist()}
+
+
+def scored_pixels(pictures: Sequence[Maps], bit: int) -> Maps:
+    """Probabilities of pixels, and whether they have a label; 400,000 of them at most."""
+    stated, true = [], []
+    for probability, label in pictures:
+        both = (label & LINE > 0) & (label & BOUNDARY > 0)
+        scored = (label & IGNORE == 0) & ~both
+        stated.append(probability[scored])
+        true.append((label & bit > 0)[scored])
+    probability, truth = np.concatenate(stated), np.concatenate(true)
+    chosen = np.random.default_rng(0).permutation(len(truth))[:400_000]
+    return probability[chosen], truth[chosen]

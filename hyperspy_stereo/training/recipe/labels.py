@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from io import BytesIO
-from itertools import pairwise, product
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,6 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene, near_points
-from hyperspy_stereo.training.recipe.shards import SHARD_SCENES, ShardStore, write_shard
 
 #: What a shape may be called, and the shapes it may have.
 KINDS = {
@@ -43,7 +42,7 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
     Returns
     -------
     Scene
-        The picture as both views, without disparity: for the detector only. See `write_labelled`.
+        The picture as both views, without disparity: for the detector only.
 
     Raises
     ------
@@ -300,57 +299,3 @@ def _like(left: np.ndarray, array: np.ndarray, name: str) -> np.ndarray:
             "shape (H, W); convert colours to grey and crop or resample to the same grid."
         )
     return array
-
-
-def write_labelled(folder: str | Path, scenes: Sequence[Scene], side: int = 384) -> ShardStore:
-    """Write labelled scenes so that training can draw from them.
-
-    Scenes of any size are cut into squares that overlap; smaller ones are padded with background
-    in which nothing is trained.
-
-    Parameters
-    ----------
-    folder : str or Path
-        Destination: a folder next to the other stores, which a configuration names.
-    scenes : sequence of Scene
-        From `labelme_scene` or `labelled_pair`.
-    side : int
-        Side of the squares in px, like that of the simulated scenes.
-
-    Raises
-    ------
-    ValueError
-        If there are no scenes, or the folder holds shards already.
-    """
-    folder = Path(folder)
-    if not scenes:
-        raise ValueError(
-            "there are no scenes to write: make some with labelme_scene or labelled_pair."
-        )
-    if any(folder.glob("shard_*")):
-        raise ValueError(
-            f"{folder} contains shards already: give a new folder, or delete this one to start "
-            "over."
-        )
-    tiles = [tile for scene in scenes for tile in _tiles(scene, side)]
-    for start in range(0, len(tiles), SHARD_SCENES):
-        write_shard(folder / f"shard_{start:07d}", tiles[start : start + SHARD_SCENES])
-    return ShardStore(folder)
-
-
-def _tiles(scene: Scene, side: int) -> Iterator[Scene]:
-    """Squares that cover a scene; a smaller one is padded with background that is ignored."""
-    missing = [(0, max(side - length, 0)) for length in scene.clean.shape[1:]]
-    background = float(np.median(scene.clean))
-    filling = {"clean": background, "label": IGNORE, "disparity": np.nan, "line_index": -1}
-    filled = {
-        name: np.pad(getattr(scene, name), [(0, 0), *missing], constant_values=value)
-        for name, value in filling.items()
-    }
-    scene = Scene(**filled, info=scene.info)
-    starts = [
-        np.rint(np.linspace(0, length - side, -(-length // side))).astype(int).tolist()
-        for length in scene.clean.shape[1:]
-    ]
-    for row, column in product(*starts):
-        yield scene.crop(row, column, side, side)

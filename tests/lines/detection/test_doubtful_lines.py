@@ -4,10 +4,10 @@ import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import DislocationMap, Micrograph
 from hyperspy_stereo.lines.detection.trust import warnings_for
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 
 def stripes(period, side=150):

@@ -5,6 +5,8 @@ import pytest
 from scipy import ndimage
 
 from benchmarks.detection.own_foils import add_noise, paint_foil
+from benchmarks.training.evaluation.scores import line_scores
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.causes import Cause
@@ -12,8 +14,6 @@ from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
 from hyperspy_stereo.lines.detection.judging import sort_ridges
 from hyperspy_stereo.lines.detection.verdicts import KINDS_OF_CLUTTER, Verdicts
-from hyperspy_stereo.training.evaluation.scores import line_scores
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 
 def draw_verdicts(log_odds):

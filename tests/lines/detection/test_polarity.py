@@ -4,12 +4,12 @@ import numpy as np
 import pytest
 
 from benchmarks.detection.own_foils import add_noise, paint_foil
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.training.recipe.strained import strained_scene
 
 
 def foil(contrasts, seed=0, side=96):

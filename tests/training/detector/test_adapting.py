@@ -8,18 +8,18 @@ from safetensors.numpy import load_file
 from scipy import ndimage as ndi
 from skimage.io import imsave
 
+from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.detector.train import started
+from benchmarks.training.evaluation.scores import line_scores
+from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector_weights import calibrated
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector import adapting, examples, masking, refitting
-from hyperspy_stereo.training.detector.config import DetectorConfig
-from hyperspy_stereo.training.detector.train import started
-from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import LINE
-from hyperspy_stereo.training.recipe.strained import strained_scene
 from hyperspy_stereo.weights import load_weights, save_weights
 
 SHIPPED = "detector-lines-2"

@@ -1,18 +1,17 @@
 import csv
 import dataclasses
 import json
-import pickle
 
 import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.training.__main__ import main
-from hyperspy_stereo.training.config import load_config, save_config
-from hyperspy_stereo.training.detector.config import DetectorConfig
-from hyperspy_stereo.training.detector.train import batches_of, inventory, run
+from benchmarks.training.commands import main
+from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.detector.train import batches_of, inventory, run
+from benchmarks.training.stored_configs import load_config
+from hyperspy_stereo.training.config import save_config
 from hyperspy_stereo.training.engine import load_state
-from hyperspy_stereo.training.recipe.labels import labelled_pair, write_labelled
 
 ARRAYS = {
     "clean": np.float16,
@@ -128,29 +127,6 @@ def test_a_run_resumes_with_its_own_configuration_and_no_other(tmp_path, data, c
     assert log(out)[-1]["step"] == "2"
     assert main([*command[:-2], str(tmp_path / "none"), "--resume"]) == 2
     assert "there is no training in" in capsys.readouterr().err
-
-
-def test_labelled_pictures_are_scenes_to_draw_from(tmp_path, data):
-    x = np.mgrid[:100, :150][1]
-    picture = 100.0 - 40 * (np.abs(x - 60) < 2)
-    scene = labelled_pair(picture, picture, np.abs(x - 60) < 2, np.abs(x - 60) < 2)
-    write_labelled(data / "mine", [scene, scene], side=96)
-    settings = dataclasses.replace(
-        load_config("detector_small", DetectorConfig).data,
-        shares={"physical": 0.5, "mine": 0.5},
-        batch=4,
-        size=64,
-    )
-    scenes = inventory(data, settings)
-    assert scenes["mine"]["count"] == 8  # two pictures, cut into two rows of two squares
-    assert scenes["mine"]["seeds"] == [[0, 7]]
-    batches = batches_of(data, settings, 1, scenes)
-    assert batches(0)["line"].any()
-    in_worker = pickle.loads(pickle.dumps(batches))
-    np.testing.assert_array_equal(in_worker(0)["image"], batches(0)["image"])
-    scenes["mine"]["seeds"] = [[0, 9]]
-    with pytest.raises(ValueError, match="mine lacks 2 of the 10 scenes"):
-        batches_of(data, settings, 1, scenes)
 
 
 def test_missing_data_say_how_to_draw_some(tmp_path, capsys):

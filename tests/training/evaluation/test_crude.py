@@ -1,7 +1,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.training.evaluation.crude import (
+from benchmarks.training.evaluation.crude import (
     STEP,
     CrudeLine,
     crude_noise,

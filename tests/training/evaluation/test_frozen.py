@@ -1,15 +1,15 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.training.config import FROZEN, training_seed
-from hyperspy_stereo.training.evaluation import frozen
-from hyperspy_stereo.training.evaluation.frozen import (
+from benchmarks.training.evaluation import frozen
+from benchmarks.training.evaluation.frozen import (
     FROZEN_PAIRS,
     PairRecipe,
     make_pairs,
     merged_pixels,
     merged_turns,
 )
+from benchmarks.training.seeds import FROZEN, training_seed
 from hyperspy_stereo.training.recipe import scene
 from hyperspy_stereo.training.recipe.scene import LINE
 

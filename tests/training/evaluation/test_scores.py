@@ -1,8 +1,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.lines import CurveMatch
-from hyperspy_stereo.training.evaluation.scores import (
+from benchmarks.training.evaluation.scores import (
     line_scores,
     mask_scores,
     matchable,
@@ -10,6 +9,7 @@ from hyperspy_stereo.training.evaluation.scores import (
     point_errors,
     reliability_of,
 )
+from hyperspy_stereo.lines import CurveMatch
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
 
 SIDE = 96

@@ -5,12 +5,12 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from benchmarks.training.light_field import labels
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Dislocation, Specimen
 from hyperspy_stereo.simulation.dislocation import StackingFault
 from hyperspy_stereo.simulation.specimen import Boundary
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil, Rim
-from hyperspy_stereo.training.light_field import labels
 
 BEAM = FoilOrientation("Ni", (0, 1, 1), (2, 0, 0), 90).two_beam(0.0)
 SPECIMEN = Specimen((120, 120), 100.0, BEAM)

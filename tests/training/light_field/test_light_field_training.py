@@ -9,17 +9,18 @@ import pytest
 import torch
 from skimage import io
 
+from benchmarks.training.commands import main
+from benchmarks.training.light_field.crops import Crops
+from benchmarks.training.light_field.losses import _kind_loss, loss
+from benchmarks.training.light_field.store import SceneStore
+from benchmarks.training.light_field.textures import textured
+from benchmarks.training.light_field.train import LightFieldConfig, legs_of
+from benchmarks.training.muon import orthogonalised
+from benchmarks.training.stored_configs import load_config
+from benchmarks.training.winograd import use_winograd
 from hyperspy_stereo.engines.light_field.core_networks import DEFAULT_WEIGHTS, load_network
-from hyperspy_stereo.training.__main__ import main
-from hyperspy_stereo.training.config import EngineSettings, load_config
+from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.engine import learning_rate
-from hyperspy_stereo.training.light_field.crops import Crops
-from hyperspy_stereo.training.light_field.losses import _kind_loss, loss
-from hyperspy_stereo.training.light_field.store import SceneStore
-from hyperspy_stereo.training.light_field.textures import textured
-from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
-from hyperspy_stereo.training.muon import orthogonalised
-from hyperspy_stereo.training.winograd import use_winograd
 
 
 def test_updates_are_orthogonal():
@@ -38,7 +39,7 @@ def store(tmp_path_factory):
 def test_legs_are_resumed_and_exported_and_do_worse_than_the_shipped_weights(
     store, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("hyperspy_stereo.training.light_field.train.VALIDATION_SEED", 0)
+    monkeypatch.setattr("benchmarks.training.light_field.train.VALIDATION_SEED", 0)
     config = {
         "engine": {"steps": 1, "bf16": False},
         "widths": [8, 8, 8],

@@ -8,19 +8,19 @@ import numpy as np
 import pytest
 import torch
 
+from benchmarks.training.light_field.crops import stacked
+from benchmarks.training.light_field.labels import DEPTH
+from benchmarks.training.light_field.losses import loss
+from benchmarks.training.light_field.scenes import render_disc_scene
+from benchmarks.training.light_field.segment_crops import random_segment_crop
+from benchmarks.training.light_field.segment_detectors import Detector
+from benchmarks.training.light_field.train import VALIDATION_SEED, LightFieldConfig, build
+from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.engines.light_field.segments.apertures import (
     aperture_centroids,
     even_sectors,
     is_in_sectors,
 )
-from hyperspy_stereo.training.config import load_config
-from hyperspy_stereo.training.light_field.crops import stacked
-from hyperspy_stereo.training.light_field.labels import DEPTH
-from hyperspy_stereo.training.light_field.losses import loss
-from hyperspy_stereo.training.light_field.scenes import render_disc_scene
-from hyperspy_stereo.training.light_field.segment_crops import random_segment_crop
-from hyperspy_stereo.training.light_field.segment_detectors import Detector
-from hyperspy_stereo.training.light_field.train import VALIDATION_SEED, LightFieldConfig, build
 
 
 def test_a_segment_sums_the_directions_that_its_aperture_states():

@@ -3,7 +3,7 @@
 import numpy as np
 import torch
 
-from hyperspy_stereo.training.matcher.train import NEAREST, compare_points, contrast_loss
+from benchmarks.training.matcher.train import NEAREST, compare_points, contrast_loss
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, LINE
 
 

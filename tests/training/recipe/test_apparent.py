@@ -5,9 +5,9 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from benchmarks.training.recipe.apparent import apparent_lines
 from hyperspy_stereo.simulation.imaging.truth_maps import drawn_lines
 from hyperspy_stereo.simulation.truth import Truth
-from hyperspy_stereo.training.recipe.apparent import apparent_lines
 
 SHAPE = (64, 80)
 TILT = 50.0  # mrad of each view

@@ -5,8 +5,8 @@ import numpy as np
 import pytest
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.training.recipe import augment, noise
-from hyperspy_stereo.training.recipe.augment import detector_sample, drowned, pair_sample
+from benchmarks.training.recipe import augment, noise
+from benchmarks.training.recipe.augment import detector_sample, drowned, pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
 
 SIDE = 160

@@ -1,9 +1,9 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.training.detector.train import detector_batch
+from benchmarks.training.detector.train import detector_batch
+from benchmarks.training.recipe.shards import ScenePool
 from hyperspy_stereo.training.recipe.scene import LINE, Scene
-from hyperspy_stereo.training.recipe.shards import ScenePool
 
 
 class Few:

@@ -5,8 +5,8 @@ import numpy as np
 import pytest
 from skimage import io
 
-from hyperspy_stereo.training.recipe.augment import detector_sample, pair_sample
-from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene, write_labelled
+from benchmarks.training.recipe.augment import detector_sample
+from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE
 
 PICTURE = np.random.default_rng(0).integers(90, 200, (60, 80)).astype(np.uint8)
@@ -141,21 +141,3 @@ def test_pairs_that_do_not_fit_are_explained(change, says):
     given = {"left": PICTURE, "right": PICTURE, "left_mask": thick_line()} | change
     with pytest.raises(ValueError, match=says):
         labelled_pair(**given)
-
-
-def test_written_scenes_are_read_back_in_squares(tmp_path):
-    disparity = np.full(PICTURE.shape, 2.0)
-    scene = labelled_pair(PICTURE, PICTURE, thick_line(), thick_line(), disparity=disparity)
-    store = write_labelled(tmp_path / "mine", [scene], side=64)
-    assert len(store) == 2
-    first = store.scene(0)
-    assert first.clean.shape == (2, 64, 64)
-    assert (first.label[:, 60:] == IGNORE).all()  # beyond the picture
-    assert np.allclose(first.clean[0, :60], scene.clean[0, :, :64], atol=1e-3)
-    assert np.array_equal(store.scene(1).label[0, :60], scene.label[0, :, 16:])
-    *_, sampled = pair_sample(first, np.random.default_rng(1), 48, 48)
-    assert np.isfinite(sampled).any()
-    with pytest.raises(ValueError, match="contains shards already"):
-        write_labelled(tmp_path / "mine", [scene])
-    with pytest.raises(ValueError, match="no scenes to write"):
-        write_labelled(tmp_path / "other", [])

@@ -1,7 +1,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.training.recipe.noise import acquire, counted, flicker, random_storage
+from benchmarks.training.recipe.noise import acquire, counted, flicker, random_storage
 
 FLAT = np.full((128, 128), 0.5, np.float32)
 

@@ -5,10 +5,11 @@ import pytest
 from scipy import ndimage as ndi
 from scipy.spatial.distance import cdist
 
-from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import LineAppearance
-from hyperspy_stereo.training.recipe.lines2d import KINDS, along_trace, bundle, resampled
-from hyperspy_stereo.training.recipe.painted import painted_scene
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.line_appearance import LineAppearance
+from benchmarks.training.recipe.lines2d import KINDS, along_trace, bundle, resampled
+from benchmarks.training.recipe.painted import painted_scene
+from benchmarks.training.recipe.surroundings import PAINTERS
 from hyperspy_stereo.training.recipe.scene import (
     AMBIGUOUS,
     BOUNDARY,
@@ -16,7 +17,6 @@ from hyperspy_stereo.training.recipe.scene import (
     IGNORE,
     LINE,
 )
-from hyperspy_stereo.training.recipe.surroundings import PAINTERS
 
 SIDE = 160
 

@@ -6,7 +6,10 @@ import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.training.config import (
+from benchmarks.training.recipe import shards
+from benchmarks.training.recipe.physical import physical_scene
+from benchmarks.training.recipe.shards import ShardStore, write_shards
+from benchmarks.training.seeds import (
     CALIBRATION,
     CRUDE,
     FROZEN,
@@ -15,10 +18,7 @@ from hyperspy_stereo.training.config import (
     VALID,
     training_seed,
 )
-from hyperspy_stereo.training.recipe import shards
-from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.scene import IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.shards import ShardStore, write_shards
 
 
 @pytest.fixture(scope="module")

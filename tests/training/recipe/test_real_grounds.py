@@ -4,11 +4,11 @@ import numpy as np
 import pytest
 from skimage.io import imsave
 
-from hyperspy_stereo.training.recipe.augment import buried
-from hyperspy_stereo.training.recipe.painted import painted_scene
-from hyperspy_stereo.training.recipe.real_grounds import Ground, emptied, without_lines
+from benchmarks.training.recipe.augment import buried
+from benchmarks.training.recipe.painted import painted_scene
+from benchmarks.training.recipe.real_grounds import Ground, emptied, without_lines
+from benchmarks.training.recipe.shards import write_shards
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, LINE
-from hyperspy_stereo.training.recipe.shards import write_shards
 
 
 @pytest.fixture(scope="module")

@@ -3,12 +3,12 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.training.detector.config import DataSettings
-from hyperspy_stereo.training.detector.train import batches_of, inventory
-from hyperspy_stereo.training.recipe.canvas import Canvas
+from benchmarks.training.detector.config import DataSettings
+from benchmarks.training.detector.train import batches_of, inventory
+from benchmarks.training.recipe.canvas import Canvas
+from benchmarks.training.recipe.shards import write_shard
+from benchmarks.training.recipe.strained import LOOK_ALIKES, strained_scene
 from hyperspy_stereo.training.recipe.scene import LINE
-from hyperspy_stereo.training.recipe.shards import write_shard
-from hyperspy_stereo.training.recipe.strained import LOOK_ALIKES, strained_scene
 
 
 @pytest.mark.parametrize("paint", LOOK_ALIKES.values(), ids=LOOK_ALIKES)

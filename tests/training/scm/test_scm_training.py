@@ -6,13 +6,9 @@ import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.lines import raw_disparity
-from hyperspy_stereo.training.config import CONFIGS, EngineSettings, load_config, save_config
-from hyperspy_stereo.training.engine import load_state
-from hyperspy_stereo.training.export import export_scm
-from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.shards import SeedRanges, write_shard
-from hyperspy_stereo.training.scm.train import (
+from benchmarks.training.export import export_scm
+from benchmarks.training.recipe.shards import SeedRanges, write_shard
+from benchmarks.training.scm.train import (
     LossWeights,
     NetworkSettings,
     PairBatches,
@@ -23,6 +19,11 @@ from hyperspy_stereo.training.scm.train import (
     run,
     warp_loss,
 )
+from benchmarks.training.stored_configs import CONFIGS, load_config
+from hyperspy_stereo.lines import raw_disparity
+from hyperspy_stereo.training.config import EngineSettings, save_config
+from hyperspy_stereo.training.engine import load_state
+from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene
 
 
 class Scenes:

@@ -1,0 +1,1 @@
+"""What reproduces the shipped weights that the engine of `hyperspy_stereo.training` has trained."""

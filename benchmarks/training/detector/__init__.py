@@ -1,0 +1,1 @@
+"""The training of the U-Net that finds lines without DINOv2."""

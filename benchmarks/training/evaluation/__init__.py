@@ -1,0 +1,1 @@
+"""Test scenes, and the scores of lines in them."""

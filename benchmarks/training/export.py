@@ -1,0 +1,371 @@
+"""From a run to weights that can be shipped: calibration, record and model card."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import math
+import platform
+from pathlib import Path
+from string import Template
+from typing import Any
+
+import pandas as pd
+import torch
+
+from benchmarks.training.columns.calibration import calibrate as calibrate_columns
+from benchmarks.training.columns.train import ColumnsConfig
+from benchmarks.training.columns.train import build as build_columns
+from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.detector.train import build as build_detector
+from benchmarks.training.detector.validation import calibration_of
+from benchmarks.training.light_field.scenes import SCENE_VERSION
+from benchmarks.training.light_field.train import LightFieldConfig, legs_of
+from benchmarks.training.light_field.train import build as build_light_field
+from benchmarks.training.matcher.train import MatcherConfig
+from benchmarks.training.scm.train import NetworkSettings, SCMConfig
+from benchmarks.training.scm.train import build as build_scm
+from benchmarks.training.stored_configs import CONFIGS, load_config
+from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
+from hyperspy_stereo.training.config import EngineSettings, config_from
+from hyperspy_stereo.training.engine import CHECKPOINT, load_state
+from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
+from hyperspy_stereo.weights.weight_files import FOLDER, check_target, file_of
+
+CARDS = Path(__file__).with_name("cards")
+
+
+def export_detector(
+    folder: str | Path,
+    name: str,
+    to: str | Path | None = None,
+    snapshot: str | Path | None = None,
+    data: str | Path = "training_data",
+    scenes: int = 24,
+    blend: str | Path | None = None,
+) -> Path:
+    """Turn a snapshot of a detector's run into weights with a JSON file and a model card.
+
+    Parameters
+    ----------
+    folder : str or Path
+        The run: ``config.json``, ``data.json``, ``log.csv``, ``checkpoint.json``. The reliability
+        diagram is written there.
+    name : str
+        Name of the weights, such as "detector-lines-1"; a number at its end is the version.
+    to : str or Path, optional
+        Folder to write to; by default that of the package's weights.
+    snapshot : str or Path, optional
+        By default the one that `chosen_snapshot` picks.
+    data : str or Path
+        Data folder; rendered scenes are cached in its subfolder "calibration".
+    scenes : int
+        Scenes to calibrate with, at least 2; every other one only measures the result.
+    blend : str or Path, optional
+        Weights that the run began with. They make up a third of the result, which then forgets
+        less of what they knew.
+
+    Returns
+    -------
+    Path
+        The safetensors file.
+
+    Raises
+    ------
+    ValueError
+        If the run lacks a file, or the snapshot does not fit its configuration.
+    """
+    folder = Path(folder)
+    _checked_path(to, name, "detector")  # before the calibration, which takes minutes
+    config = load_config(folder / "config.json", DetectorConfig)
+    model, snapshot = build_detector(config), snapshot or chosen_snapshot(folder, config.engine)
+    state, info = read_run(folder, config, snapshot, model, name, "detector", model.architecture)
+    if blend is not None:
+        before, _ = load_weights(blend, "detector")
+        state = {
+            key: (new + (before[key] - new) / 3) if new.is_floating_point() else new
+            for key, new in state.items()
+        }
+        info["blend"] = str(blend)
+    scores, select = pd.read_csv(folder / "log.csv", index_col="step"), config.engine.select
+    curve = {select: list(scores[select].dropna().items())} if select in scores else {}
+    info["training"]["curve"] = curve
+    info["data"] = _read(folder, "data.json")
+    picture = folder / "reliability.png"
+    info |= calibration_of(state, info, config.validation, data, scenes, picture)
+    return _write_detector(to, state, info)
+
+
+def calibrate_detector(
+    weights: str | Path,
+    to: str | Path | None = None,
+    data: str | Path = "training_data",
+    scenes: int = 24,
+) -> Path:
+    """Refit the calibration and thresholds of a detector, and leave its network as it is."""
+    state, info = load_weights(weights, "detector")
+    if not isinstance(info.get("config"), dict):
+        raise ValueError(
+            f"{info['name']}.json does not say how the network was trained: only weights of "
+            "`python -m benchmarks training export` can be calibrated."
+        )
+    to = to or file_of(weights, "detector").parent
+    _checked_path(to, info["name"], "detector")
+    settings = config_from(info["config"], DetectorConfig).validation
+    info |= calibration_of(state, info, settings, data, scenes)
+    return _write_detector(to, state, info)
+
+
+def _write_detector(to: str | Path | None, state: dict[str, Any], info: dict[str, Any]) -> Path:
+    """Write a detector with its card, which says how to draw the scenes of its training."""
+    by_hand = "user"  # what `recipe.labels` names as the renderer of pictures labelled by hand
+    data, commands = [], []
+    for name, store in info["data"].items():
+        of, share = store["renderer"], store["share"]
+        if of == by_hand:
+            what = f"{store['count']} squares of pictures labelled by hand, share {share:g}"
+        else:
+            seeds = ", ".join(f"{first} to {last}" for first, last in store["seeds"])
+            what = f"{store['count']} scenes of the {of} renderer, share {share:g}, seeds {seeds}"
+            pictures = store.get("grounds", [])
+            if pictures:
+                what += f", on real pictures without their lines: {', '.join(pictures)}"
+            commands += [
+                f"python -m benchmarks training shards --renderer {of} "
+                f"--first {first} --count {last - first + 1} --out training_data/{name}"
+                f"{' --grounds PICTURES' if pictures else ''}"
+                for first, last in store["seeds"]
+            ]
+        data.append(f"- `{name}`: {what}.")
+    renderers = {store["renderer"] for store in info["data"].values()}
+    kinds = ["views labelled by hand"] if by_hand in renderers else []
+    if renderers - {by_hand}:
+        kinds.insert(0, "simulated views")
+    if any(store.get("grounds") for store in info["data"].values()):
+        kinds.append("lines painted on real pictures")
+    sources = f"{' and on '.join(kinds)}{' only' if len(kinds) == 1 else ''}"
+    start, errors = info["config"].get("start"), info["calibration_error"]["line"]
+    commands.append(info["command"])
+    if blend := info.get("blend"):
+        how = f"export --run RUN --blend {blend} --name {info['name']}"
+        commands.append(f"python -m benchmarks training {how}")
+    return write_weights(
+        to,
+        state,
+        info,
+        trained_on=f"Trained on {sources}.",
+        start=f"It began with the weights `{start}`, not with fresh ones.\n" if start else "",
+        data="\n".join(data),
+        commands="\n    ".join(commands),
+        select=info["config"]["engine"]["select"] or "last",
+        calibration_scenes=info["calibration_scenes"][0],
+        check_scenes=info["calibration_scenes"][1],
+        error_before=f"{errors[0]:.4f}",
+        error_after=f"{errors[1]:.4f}",
+    )
+
+
+def export_descriptor(
+    folder: str | Path,
+    name: str = NAME,
+    to: str | Path | None = None,
+    snapshot: str | Path | None = None,
+) -> Path:
+    """Export a run of the descriptor; shared arguments and errors are as in `export_detector`.
+
+    The default `snapshot` is the run's ``best.safetensors``, the default `name` the package's own.
+    """
+    config = load_config(Path(folder) / "config.json", MatcherConfig)
+    architecture: dict[str, Any] = {"widths": list(config.widths), "channels": config.channels}
+    model = descriptor_network(**architecture)
+    state, info = read_run(folder, config, snapshot, model, name, "descriptor", architecture)
+    pairs = zip(config.shards, config.shares, strict=True)
+    data = ", ".join(f"`{Path(shard).name}` {share:g}" for shard, share in pairs)
+    return write_weights(to, state, info, channels=config.channels, data=data)
+
+
+def export_scm(
+    folder: str | Path,
+    name: str = "scm",
+    to: str | Path | None = None,
+    snapshot: str | Path | None = None,
+) -> Path:
+    """Export a run of the published stereo network; see `export_descriptor`."""
+    config = load_config(Path(folder) / "config.json", SCMConfig)
+    own, full = dataclasses.asdict(config.network), dataclasses.asdict(NetworkSettings())
+    state, info = read_run(folder, config, snapshot, build_scm(config), name, "scm", own)
+    small = [f"{key} {own[key]} instead of {full[key]}" for key in full if own[key] != full[key]]
+    ranges = zip(config.shards, config.seeds, config.shares, strict=True)
+    return write_weights(
+        to,
+        {k: v.half() if v.ndim > 1 else v for k, v in state.items()},  # convolutions in float16
+        info,
+        **dataclasses.asdict(config.loss),
+        reduction=f"Reduced from the published size: {', '.join(small)}." if small else "",
+        data=", ".join(
+            f"`{Path(shard).name}` {first} to {stop - 1} {share:g}"
+            for shard, (first, stop), share in ranges
+        ),
+        height=config.size[0],
+        width=config.size[1],
+        batch=config.batch,
+        reach=config.network.max_disparity,
+    )
+
+
+def export_columns(
+    folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
+) -> Path:
+    """Export a run of the column finder, say as "atomic-columns-2"; see `export_descriptor`."""
+    _checked_path(to, name, "columns")
+    config = load_config(Path(folder) / "config.json", ColumnsConfig)
+    model = build_columns(config)
+    state, info = read_run(folder, config, snapshot, model, name, "columns", model.architecture)
+    info["calibration"] = calibrate_columns(model, config.images)
+    error = f"{info['calibration']['error']:.3f}"
+    return write_weights(
+        to or FOLDER / "particles", state, info, particles=config.particles, error=error
+    )
+
+
+def export_light_field(
+    folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
+) -> Path:
+    """Export the last leg that the light field's network has weights of, in half precision."""
+    config = load_config(Path(folder) / "config.json", LightFieldConfig)
+    legs = legs_of(config, folder)
+    last = max((number for number, leg in enumerate(legs) if leg.weights.exists()), default=0)
+    earlier, leg = legs[:last], legs[last]
+    model = build_light_field(dataclasses.replace(config, start=""))
+    state, info = read_run(
+        leg.folder, config, snapshot, model, name, "light_field", model.architecture
+    )
+    training = info["training"]
+    # Of a leg whose checkpoint is gone, the time is taken to be like that of the last.
+    seconds_per_step = training["seconds"] / training["steps"]
+    for each in earlier:
+        is_kept = (each.folder / CHECKPOINT).exists()
+        estimate = each.engine.steps * seconds_per_step
+        training["seconds"] += _read(each.folder, CHECKPOINT)["seconds"] if is_kept else estimate
+    training |= {
+        "steps": training["steps"] + sum(each.engine.steps for each in earlier),
+        "planned": sum(each.engine.steps for each in legs),
+        "seconds": round(training["seconds"], 1),
+        "scene_version": SCENE_VERSION,
+        "next_seed": leg.seeds.stop,
+    }
+    halved = {key: tensor.half() for key, tensor in state.items()}
+    start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
+    specimens = leg.seeds.stop - legs[0].seeds.start
+    others = config.validation_specimens
+    to = to or FOLDER / "light_field"
+    values = {"specimens": specimens, "others": others, "start": start, "legs": last + 1}
+    return write_weights(
+        to, halved, info, CARDS / "segments.md" if config.segments else None, **values
+    )
+
+
+def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
+    """Return the best snapshot by `engine.decide` among the best ones by `engine.select`."""
+    best, log = folder / "best.safetensors", folder / "log.csv"
+    scores = pd.read_csv(log, index_col="step") if log.is_file() else pd.DataFrame()
+    if engine.select not in scores or scores[engine.select].isna().all():
+        return best
+    first = scores[engine.select].dropna()
+    good = first[first >= first.max() - 0.01]  # the scatter from one snapshot to the next
+    if engine.decide in scores:
+        good = scores[engine.decide][good.index].fillna(good)
+    step = good[good == good.max()].index[-1]
+    path = folder / "snapshots" / f"step_{step:06d}.safetensors"
+    return path if path.is_file() else best
+
+
+def read_run(
+    folder: str | Path,
+    config: Any,
+    snapshot: str | Path | None,
+    model: torch.nn.Module,
+    name: str,
+    kind: str,
+    architecture: dict[str, Any],
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Load a snapshot into `model`; return its tensors and the record of its training."""
+    snapshot = snapshot or Path(folder) / "best.safetensors"
+    state, header = load_state(snapshot)
+    restore(model, state, str(snapshot))
+
+    def plain(settings: Any) -> Any:
+        """Without the settings that affect only the speed."""
+        engine = dataclasses.replace(settings.engine, minutes=None, threads=1)
+        return dataclasses.replace(settings, engine=engine)
+
+    command = {"descriptor": "matcher"}.get(kind, kind)
+    committed = (
+        path.stem
+        for path in sorted(CONFIGS.rglob(f"{command}*.json"))
+        if plain(load_config(path, type(config))) == plain(config)
+    )
+    # any other configuration is spelled out in the JSON of the weights
+    run = f"{command} --config {next(committed, 'config.json')} --out RUN"
+    record = _read(Path(folder), "checkpoint.json")
+    version = name.rpartition("-")[2]
+    return state, {
+        "name": name,
+        "version": version if version.isdigit() else "1",
+        "kind": kind,
+        "architecture": architecture,
+        # without those that the validation could not determine
+        "metrics": {k: v for k, v in header.get("scores", {}).items() if math.isfinite(v)},
+        "config": dataclasses.asdict(config),
+        "command": f"python -m benchmarks training {run}",
+        "training": {
+            "steps": record["step"],
+            "planned": config.engine.steps,
+            "seconds": round(record["seconds"], 1),
+            "snapshot": header.get("step", record["step"]),
+            "threads": config.engine.threads,
+            "device": "graphics card" if torch.cuda.is_available() else platform.machine(),
+            "torch": torch.__version__,
+        },
+    }
+
+
+def _checked_path(to: str | Path | None, name: str, kind: str) -> Path:
+    """Return the file of exported weights, if neither they nor their card replace another file."""
+    path = Path(to or FOLDER) / f"{name}.safetensors"
+    check_target(path, kind)
+    card = path.with_suffix(".md")
+    if card.exists() and not path.with_suffix(".json").exists():
+        raise ValueError(f"The model card would replace {card}: give the weights another name.")
+    return path
+
+
+def write_weights(
+    to: str | Path | None, state: dict, info: dict, card: Path | None = None, /, **values: Any
+) -> Path:
+    """Write weights, what is known about them, and a model card, by default that of their kind."""
+    path = save_weights(_checked_path(to, info["name"], info["kind"]), state, info)
+    info = read_info(path, info["kind"])
+    statistics = ("running_mean", "running_var", "num_batches_tracked")
+    shapes = [v for k, v in info["tensors"].items() if not k.endswith(statistics)]
+    rows = [f"| {name} | {value:.3f} |" for name, value in info["metrics"].items()]
+    known = {
+        **info,
+        **info["training"],
+        "architecture": json.dumps(info["architecture"]),
+        "parameters": sum(math.prod(shape) for shape in shapes),
+        "minutes": f"{info['training']['seconds'] / 60:.0f}",
+        "scores": "\n".join(["| score | value |", "|---|---|", *rows]),
+    }
+    card = card or CARDS / f"{info['kind']}.md"
+    text = Template(card.read_text(encoding="utf-8")).substitute(known | values)
+    write_file(path.with_suffix(".md"), text)
+    return path
+
+
+def _read(folder: Path, name: str) -> dict[str, Any]:
+    """Read a JSON file of a run."""
+    if not (folder / name).is_file():
+        raise ValueError(f"{folder} has no {name}: give the --out of a training.")
+    return json.loads((folder / name).read_text(encoding="utf-8"))

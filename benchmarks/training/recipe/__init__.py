@@ -1,0 +1,1 @@
+"""Simulated and painted scenes to train on, their stores, and their augmentation."""

@@ -1,1 +1,0 @@
-"""Test scenes and scores, and the tables of ``python -m hyperspy_stereo.training evaluate``."""
