@@ -89,6 +89,8 @@ SUBJECTS = {
         "marks",
         "lettering",
         "lettering-training",
+        "loops",
+        "loop-training",
         "adapting",
         "unlabelled",
         "training",

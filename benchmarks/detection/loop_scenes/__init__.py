@@ -1,0 +1,1 @@
+"""Painted and measured images from which the finder of loops learns."""
