@@ -28,15 +28,28 @@ BLACK_DOT = 1
 MAX_SIZE_RATIO = 2.0
 
 
-def count_loops(loops: pd.DataFrame, labels: pd.DataFrame) -> Counter:
-    """Return the numbers of labelled, reported and found loops."""
+def _compare(loops: pd.DataFrame, labels: pd.DataFrame) -> tuple[np.ndarray, np.ndarray]:
+    """Return which loops and labels could be the same, and which loops are only on a dot."""
     is_inside = cdist(loops[["x", "y"]], labels[["X", "Y"]]) < labels.Major.to_numpy() / 2
     ratios = loops.diameter.to_numpy()[:, None] / labels.Major.to_numpy()
     is_dot = (labels["class"] == BLACK_DOT).to_numpy()
     matches = is_inside & (np.abs(np.log(ratios)) < np.log(MAX_SIZE_RATIO)) & ~is_dot
-    is_on_dot = is_inside[:, is_dot].any(axis=1) & ~matches.any(axis=1)
-    n_found = matches[linear_sum_assignment(matches, maximize=True)].sum()
-    return Counter(labelled=(~is_dot).sum(), reported=(~is_on_dot).sum(), found=n_found)
+    return matches, is_inside[:, is_dot].any(axis=1) & ~matches.any(axis=1)
+
+
+def match_loops(loops: pd.DataFrame, labels: pd.DataFrame) -> tuple[np.ndarray, np.ndarray]:
+    """Return the rows of the loops that have found a label, and those of their labels."""
+    matches, _ = _compare(loops, labels)
+    rows, columns = linear_sum_assignment(matches, maximize=True)
+    is_match = matches[rows, columns]
+    return rows[is_match], columns[is_match]
+
+
+def count_loops(loops: pd.DataFrame, labels: pd.DataFrame) -> Counter:
+    """Return the numbers of labelled, reported and found loops."""
+    _, is_on_dot = _compare(loops, labels)
+    n_labelled, n_found = (labels["class"] != BLACK_DOT).sum(), len(match_loops(loops, labels)[0])
+    return Counter(labelled=n_labelled, reported=(~is_on_dot).sum(), found=n_found)
 
 
 def describe(name: str, counts: Counter) -> str:

@@ -14,7 +14,7 @@ from hyperspy_stereo import datasets  # lazy, so that stored examples need no si
 from hyperspy_stereo.datasets.boundary_image import PIXEL_NM, paint_boundary_image
 from hyperspy_stereo.datasets.demo_images import copy_demo_field, copy_demo_images
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.datasets.study_images import write_study
+from hyperspy_stereo.datasets.study_images import write_irradiated, write_study
 from hyperspy_stereo.files.kinds import FileKind
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.simulation.checks import require
@@ -47,6 +47,8 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
           dislocations, a grain boundary and a hole.
         - "study": the subfolder ``aluminium`` with painted images of two specimens, their
           ``notes.csv``, and the two-beam pattern ``cbed.tif`` of g = (220) at 200 keV.
+        - "irradiated": the subfolder ``iron`` with painted images of loops, black dots and lines
+          after two doses, and their ``notes.csv``.
     folder : str or path
         Folder for the files, which is made if it is missing.
 
@@ -113,7 +115,12 @@ def _as_images(stack: np.ndarray, pixel_nm: float) -> list[Signal2D]:
     return images
 
 
-_COPIED = {"field": copy_demo_field, "images": copy_demo_images, "study": write_study}
+_COPIED = {
+    "field": copy_demo_field,
+    "images": copy_demo_images,
+    "study": write_study,
+    "irradiated": write_irradiated,
+}
 _SIMULATED: dict[str, tuple[list[str], Callable[[], Sequence[Signal2D]]]] = {
     "pair": (["left", "right"], _simulate_pair),
     "demo_scan": (["nickel"], lambda: [load_demo_scan()[0]]),

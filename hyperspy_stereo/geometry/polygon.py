@@ -6,8 +6,6 @@ import numpy as np
 import shapely
 
 MIN_AREA_PX = 1.0
-MAX_RIM_POSITION = 0.95  # along a semi-axis; nearer to its end, a point does not tell the width
-N_ELLIPSE_POINTS = 65
 
 
 def fill_polygon(vertices: np.ndarray, shape: tuple[int, ...]) -> np.ndarray:
@@ -40,17 +38,3 @@ def check_polygon(vertices: np.ndarray) -> np.ndarray:
             "in their order around the area."
         )
     return vertices
-
-
-def outline_ellipse(start: np.ndarray, end: np.ndarray, rim: np.ndarray) -> np.ndarray:
-    """Return the closed outline (n, 2) of an ellipse, by the ends of an axis and a point on it."""
-    centre, axis = (start + end) / 2, (end - start) / 2
-    across = axis[::-1] * (-1, 1)
-    along, aside = np.array([axis, across]) @ (rim - centre) / max(axis @ axis, 1e-12)
-    if abs(along) > MAX_RIM_POSITION or aside == 0:
-        raise ValueError(
-            "A loop takes both ends of its long axis, and then a point on its rim between them."
-        )
-    angles = np.linspace(0, 2 * np.pi, N_ELLIPSE_POINTS)
-    minor = across * abs(aside) / np.sqrt(1 - along**2)
-    return centre + np.outer(np.cos(angles), axis) + np.outer(np.sin(angles), minor)

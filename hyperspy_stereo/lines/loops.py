@@ -48,23 +48,24 @@ PLANE_ERROR_DEG = 7.0  # of a ring whose plane is given
 
 @dataclass(frozen=True, eq=False, repr=False)
 class SmallLoops:
-    """The n small loops of a network; see ``DislocationNetwork.small_loops()``.
+    """The n small loops of a network or of one image; see their ``small_loops()``.
 
     Each pair of numbers is a value and its 1-sigma. Densities are NaN if the volume is unknown.
 
     Attributes
     ----------
     lines : (n,) int ndarray
-        Index of each loop among the lines.
+        Index of each loop among the lines; -1 in one image, whose loops are not traced as lines.
     diameters, diameter_errors : (n,) ndarray
         Diameter of the circle that is as long as each loop, or its longest extent if it has no
-        depth. Its error was measured on simulations, and is NaN for lines that are neither from a
-        scan nor fitted to tilted images.
+        depth. Its error was measured on simulations, or for one image against people's ellipses.
+        It is NaN for a network that is neither from a scan nor fitted to tilted images.
     mean_diameter : (float, float)
         Its error covers the few loops in a field of view, and the error that their diameters share.
     number_density : (float, float)
         Found loops per volume, in m^-3 or px^-3. It is a lower bound, as faint loops and those
-        below two scan steps are missed; its error covers their number and the thickness.
+        below two scan steps are missed; its error covers their number and the thickness, and in
+        one image also false and missed loops.
     density_without : (float, float)
         Length of all other lines per volume, in the ``density_units`` of the network.
     max_diameter : float
@@ -73,7 +74,9 @@ class SmallLoops:
         Unit of all diameters.
     table : pandas.DataFrame
         For each loop its `line`, the `x`, `y` and `z` of its centre, and its `diameter`. A series
-        adds the `plane` where the images give it, and the `burgers` vector or its `class`.
+        adds the `plane` where the images give it, and the `burgers` vector or its `class`. One
+        image has no `line` and no `z`, but the `major_axis` and the `minor_axis` of each ellipse,
+        and the `angle` of the first in degrees from x towards y.
     classes : pandas.DataFrame
         For each `class` its number of `loops`, their `mean_diameter`, and their `number_density`
         with its `number_density_error`. The last row has the "undecided" loops.
@@ -116,10 +119,8 @@ def measure_small_loops(network: LineSet, max_diameter: Length | None) -> SmallL
     if max_diameter is None:
         has_fitted_loops = np.isin(line_roles(network), LOOPS).any()
         max_diameter = np.inf if has_fitted_loops else _spot_diameter(network)
-    elif (max_diameter := as_length(max_diameter, "max_diameter", network.units)) <= 0:
-        raise ValueError(
-            f"max_diameter is a length above 0, in {network.units}; {max_diameter!r} was given."
-        )
+    else:
+        max_diameter = check_max_diameter(max_diameter, network.units)
     diameters, errors = measure_diameters(network)
     is_small = (diameters < max_diameter) & ~find_unplaced_lines(network)
     table = _tabulate_loops(network, np.flatnonzero(is_small), diameters)
@@ -136,6 +137,13 @@ def measure_small_loops(network: LineSet, max_diameter: Length | None) -> SmallL
         table=table,
         classes=_tabulate_classes(network, table, is_small),
     )
+
+
+def check_max_diameter(max_diameter: Length, units: str) -> float:
+    """Return the argument of ``small_loops`` as a number in some units."""
+    if (limit := as_length(max_diameter, "max_diameter", units)) <= 0:
+        raise ValueError(f"max_diameter is a length above 0, in {units}; {limit!r} was given.")
+    return limit
 
 
 def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:

@@ -26,7 +26,7 @@ LINES = ("lines", "removed_lines", "unsure_lines")  # version 1 lacks the last
 SCALARS = ["area", "thickness", "thickness_error", "units", "removed_causes", "provenance"]
 # Version 1 lacks these:
 SCALARS += ["hidden_length", "length_error", "dislocation_index", "visible_fraction"]
-SCALARS += ["length_errors"]  # from version 3, like the map of the thickness
+SCALARS += ["length_errors"]  # from version 3, like the map of the thickness and the loops
 
 
 def save_lines(result: ProjectedLines, path: str | Path, overwrite: bool) -> Path:
@@ -49,6 +49,8 @@ def write_archive(result: ProjectedLines, path: Path) -> Path:
         lines = getattr(result, name)
         arrays[name] = np.vstack([np.zeros((0, 2)), *lines])
         arrays[f"sizes_of_{name}"] = np.array([len(line) for line in lines], int)
+    if result.loops is not None:
+        arrays["loops"] = result.loops
     if result.picture is not None:
         arrays |= {key: each for key, each in result.picture._asdict().items() if each is not None}
     with io.BytesIO() as buffer:
@@ -65,6 +67,7 @@ def read_archive(path: str | Path, with_picture: bool = True) -> dict[str, Any]:
         fields = {name: description[name] for name in description.keys() & SCALARS}
         for name in archive.keys() & LINES:
             fields[name] = np.split(archive[name], np.cumsum(archive[f"sizes_of_{name}"]))[:-1]
+        fields["loops"] = archive.get("loops")
         if "grey" in archive and with_picture:
             sizes = int(archive["binning"]), float(archive["pixel_size"])
             names = archive.keys() & {"origin", "signs"}
@@ -89,7 +92,10 @@ def _write_sheets(result: ProjectedLines, path: Path) -> Path:
     kinds.WORKBOOK.check_target(path)
     files = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
     images = pd.DataFrame([{"image": files, **_list_numbers(result)}])
-    return write_workbook(path, {"images": images, "lines": result.table()}, kinds.PICTURE_MARK)
+    sheets = {"images": images, "lines": result.table()}
+    if len(result._ellipses):
+        sheets["loops"] = result.small_loops().table.assign(units=result.units)
+    return write_workbook(path, sheets, kinds.PICTURE_MARK)
 
 
 def _list_numbers(result: ProjectedLines) -> dict[str, Any]:
@@ -98,7 +104,13 @@ def _list_numbers(result: ProjectedLines) -> dict[str, Any]:
         names += ["thickness", "thickness_error", "density", "density_error", "density_units"]
     if result._has_thickness and np.isfinite(result.visible_fraction):
         names += ["corrected_density", "corrected_density_error"]
-    return {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
+    numbers = {name: getattr(result, name) for name in ["units", *names, "is_checked"]}
+    if len(result._ellipses):
+        loops = result.small_loops()
+        numbers["loops"] = len(loops)
+        for name in ("number_density", "mean_diameter", "density_without"):
+            numbers[name], numbers[f"{name}_error"] = getattr(loops, name)
+    return numbers
 
 
 def tabulate_lines(result: ProjectedLines) -> pd.DataFrame:

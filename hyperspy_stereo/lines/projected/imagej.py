@@ -1,4 +1,4 @@
-"""The lines and the valid area of one micrograph as ROIs of ImageJ, and back."""
+"""The lines, the loops and the valid area of one micrograph as ROIs of ImageJ, and back."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from skimage.measure import find_contours
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.geometry.ellipses import CENTRE, MINOR
 from hyperspy_stereo.geometry.polyline import arc_length, runs
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.projected.foil import average_map
@@ -33,6 +34,7 @@ from hyperspy_stereo.lines.projected.roi_files import (
     RoiFile,
     digest_corrections,
     digest_shapes,
+    make_ellipse_roi,
     shorten_fingerprint,
 )
 from hyperspy_stereo.lines.projected.wording import CONFIRMATION, FROM_IMAGEJ
@@ -45,6 +47,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 LINE_COLOUR, AREA_COLOUR = b"\xff\xe6\x9f\x00", b"\xff\x00\x9e\x73"  # opacity, red, green, blue
+LOOP_COLOUR = b"\xff\xf0\xe4\x42"
 MOVE_TO, LINE_TO, CLOSE = 0, 1, 4  # the steps of a composite outline
 IMAGEJ_UNITS = {MICROMETRE: "micron", "px": "pixel"}
 MAX_ROUNDING_PX = 0.01
@@ -99,6 +102,9 @@ def _list_rois(result: ProjectedLines) -> list[ImagejRoi]:
         roi = ImagejRoi.frompoints(line.astype(float), name=f"line {number}")
         roi.roitype, roi.stroke_color = ROI_TYPE.POLYLINE, LINE_COLOUR
         rois.append(roi)
+    for number, ellipse in enumerate(picture.ellipses_in_pixels(result._ellipses)):
+        rois.append(make_ellipse_roi(ellipse, f"loop {number}"))
+        rois[-1].stroke_color = LOOP_COLOUR
     rois.append(_outline_area(picture.is_valid))
     assert result.picture is not None
     origin = Origin(
@@ -144,11 +150,15 @@ def apply_rois(result: ProjectedLines, rois: RoiFile) -> ProjectedLines:
     if not rois.is_checked:
         return result
     drawn, is_valid = rois.list_lines(), rois.fill_area(picture.is_valid)
+    own_loops, loops = picture.ellipses_in_pixels(result._ellipses), rois.list_loops()
+    if rois.origin is None and len(loops) == 0:  # whoever made this file has not seen the loops
+        loops = own_loops
     limits = np.array(is_valid.shape[::-1]) * 1.05
-    if not is_valid.any() or any((line > limits).any() for line in drawn):
+    if not is_valid.any() or any((each > limits).any() for each in [*drawn, loops[:, CENTRE]]):
         raise ValueError(f"The ROIs of {rois.name} are not on this image of {is_valid.shape} px.")
     has_same_area = np.array_equal(is_valid, picture.is_valid)
     is_same = has_same_area and _are_same(drawn, picture.to_pixels(result.lines))
+    is_same = is_same and _are_same([loops[:, : MINOR + 1]], [own_loops[:, : MINOR + 1]])
     if is_same and (result.is_checked or rois.origin is None):
         return result
 
@@ -158,6 +168,7 @@ def apply_rois(result: ProjectedLines, rois: RoiFile) -> ProjectedLines:
     drop_doubts(stereo, DoubtCode.LINES_UNCHECKED)
     working_pixel = stereo.get("Reconstruction", {}).get("working_pixel", 1.0)
     lines = [part for line in drawn for part in _clip(line, is_valid)]
+    loops = loops[nearest_values(is_valid, loops[:, CENTRE])]
     area = result.area if has_same_area else is_valid.sum() * picture.pixel_size**2
     step, thickness_map = result.picture.binning, result.picture.thickness
     is_valid = is_valid[::step, ::step]
@@ -169,6 +180,7 @@ def apply_rois(result: ProjectedLines, rois: RoiFile) -> ProjectedLines:
         if thickness_map is None
         else average_map(thickness_map, is_valid),
         unsure_lines=[],
+        loops=None if result.loops is None and len(loops) == 0 else picture.place_ellipses(loops),
         picture=result.picture._replace(is_valid=is_valid),
         provenance=result.provenance | {"Stereo": stereo},
         **assess_lines(

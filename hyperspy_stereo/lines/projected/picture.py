@@ -8,6 +8,7 @@ from typing import NamedTuple
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.geometry.ellipses import scale_ellipses
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.grey_levels import to_grey_levels
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
@@ -82,6 +83,15 @@ class Picture(NamedTuple):
         """Undo `to_positions`."""
         step = self.pixel_size * np.array(self.signs)
         return [(line - self.origin) / step for line in lines]
+
+    def place_ellipses(self, ellipses: np.ndarray) -> np.ndarray:
+        """Return ellipses (n, 5) in px of the given image as those on its axes."""
+        return scale_ellipses(ellipses, self.pixel_size, self.signs) + np.pad(self.origin, (0, 3))
+
+    def ellipses_in_pixels(self, ellipses: np.ndarray) -> np.ndarray:
+        """Undo `place_ellipses`."""
+        shifted = ellipses - np.pad(self.origin, (0, 3))
+        return scale_ellipses(shifted, 1 / self.pixel_size, self.signs)
 
     def measure_shared_fraction(self, other: Picture) -> float:
         """Return the fraction of the smaller valid area that both have from the same image."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import struct
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -15,6 +16,13 @@ from scipy.interpolate import CubicSpline
 
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_read, whole_file
+from hyperspy_stereo.geometry.ellipses import (
+    MAJOR,
+    MINOR,
+    NO_ELLIPSES,
+    ellipse_on_axis,
+    outline_ellipses,
+)
 from hyperspy_stereo.geometry.polygon import fill_polygon
 from hyperspy_stereo.image.fingerprint import digest_of, is_same_image
 from hyperspy_stereo.lines.projected.picture import Picture
@@ -28,6 +36,7 @@ LINE_TYPES = (ROI_TYPE.LINE, ROI_TYPE.POLYLINE, ROI_TYPE.FREELINE)
 ANNOTATIONS = (ROI_SUBTYPE.ARROW, ROI_SUBTYPE.TEXT, ROI_SUBTYPE.IMAGE)
 CENTRE_PX = 0.5  # ImageJ counts an area from the corner of a pixel, and a line from its centre
 N_FINGERPRINT_DIGITS = 128  # at most, since each ROI repeats them
+ELLIPSE_POINTS = 73  # as ImageJ has them, with the first one again
 SPLINE_POINTS = 20  # from one handle to the next
 MIN_SAME_CORRELATION = 0.5  # of an image with its export, whatever its contrast
 
@@ -72,6 +81,8 @@ def digest_shapes(rois: Sequence[ImagejRoi]) -> str:
 
 def _digest_shape(roi: ImagejRoi) -> str:
     points = np.vstack([np.zeros((0, 2)), *roi.coordinates(multi=True)]).astype(np.float32)
+    if _is_loop(roi):  # ImageJ computes its points anew
+        points = _read_ellipse(roi)[None].astype(np.float32)
     is_spline = ROI_OPTIONS.SPLINE_FIT in roi.options
     return digest_of([np.unique(points.round(2) + np.float32(0), axis=0), is_spline])
 
@@ -82,7 +93,7 @@ def digest_corrections(edits: Sequence[str]) -> str:
 
 
 class RoiFile:
-    """The ROIs of a file that are lines or areas; arrows, texts and scale bars are left out."""
+    """The ROIs of a file that are lines, loops or areas; arrows, texts and bars are left out."""
 
     def __init__(self, path: str | Path) -> None:
         self.path, suffix = path_to_read(path, SUFFIXES)
@@ -98,7 +109,7 @@ class RoiFile:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the file has neither a line nor an area."""
+        """Whether the file has no line, no loop and no area."""
         return not self._rois
 
     @property
@@ -158,12 +169,16 @@ class RoiFile:
         for roi in self._rois:
             if roi.roitype in LINE_TYPES:
                 lines += _trace_roi(roi)
-            elif not _is_area(roi):
+            elif not (_is_area(roi) or _is_loop(roi)):
                 raise ValueError(
-                    f"The ROI {roi.name!r} of {self.name} is no line. Trace a loop with the "
-                    f"segmented or the freehand line, and call the ROI of the area {AREA_NAME!r}."
+                    f"The ROI {roi.name!r} of {self.name} is no line and no loop. Draw a loop as "
+                    f"an ellipse or an oval, and call the ROI of the area {AREA_NAME!r}."
                 )
         return lines
+
+    def list_loops(self) -> np.ndarray:
+        """Return the ellipses (n, 5) of the ellipses and the ovals."""
+        return np.vstack([NO_ELLIPSES, *map(_read_ellipse, filter(_is_loop, self._rois))])
 
     def fill_area(self, default: np.ndarray) -> np.ndarray:
         """Return the mask of the valid area, or a default one if the file has none."""
@@ -176,6 +191,41 @@ def _is_area(roi: ImagejRoi) -> bool:
     """The ROI Manager appends a number to a name that it has already."""
     is_named = re.fullmatch(rf"{AREA_NAME}(-\d+)*", roi.name.strip().casefold())
     return bool(is_named) and roi.roitype not in LINE_TYPES
+
+
+def _is_loop(roi: ImagejRoi) -> bool:
+    is_round = roi.roitype == ROI_TYPE.OVAL or roi.subtype == ROI_SUBTYPE.ELLIPSE
+    return is_round and not _is_area(roi)
+
+
+def make_ellipse_roi(ellipse: np.ndarray, name: str) -> ImagejRoi:
+    """Return the ROI that ImageJ's tool for elliptical selections would make."""
+    outline = outline_ellipses(ellipse[None], ELLIPSE_POINTS)[0, :-1] + CENTRE_PX
+    roi = ImagejRoi.frompoints(outline, name=name)
+    roi.roitype, roi.subtype = ROI_TYPE.FREEHAND, ROI_SUBTYPE.ELLIPSE
+    ends = outline[[0, len(outline) // 2]].astype(np.float32)
+    roi.x1, roi.y1, roi.x2, roi.y2 = ends.ravel().tolist()
+    # The four bytes of the aspect ratio mean other things in other ROIs, and roifile splits them.
+    aspect = struct.pack(">f", ellipse[MINOR] / ellipse[MAJOR])
+    fields = struct.unpack(">BBh", aspect)
+    roi.arrow_style_or_aspect_ratio, roi.arrow_head_size, roi.rounded_rect_arc_size = fields
+    return roi
+
+
+def _read_ellipse(roi: ImagejRoi) -> np.ndarray:
+    if roi.roitype == ROI_TYPE.OVAL:
+        box = roi.left, roi.top, roi.right - roi.left, roi.bottom - roi.top
+        left, top, width, height = (
+            (roi.xd, roi.yd, roi.widthd, roi.heightd) if roi.subpixelrect else box
+        )
+        ends = np.array([(left, top + height / 2), (left + width, top + height / 2)])
+        aspect = height / (width or np.inf)
+    else:
+        ends = np.array([(roi.x1, roi.y1), (roi.x2, roi.y2)])
+        fields = roi.arrow_style_or_aspect_ratio, roi.arrow_head_size, roi.rounded_rect_arc_size
+        (aspect,) = struct.unpack(">f", struct.pack(">BBh", *fields))
+    start, end = ends - CENTRE_PX
+    return ellipse_on_axis(start, end, aspect)
 
 
 def _is_of_imagej(path: Path) -> bool:

@@ -12,16 +12,25 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.projected import ProjectedLines
 
 CONFIRMATION, FROM_IMAGEJ = "editor.confirm()", "ImageJ: "  # among the edits of a result
+LOOP_METHOD = (
+    "Open and edge-on loops were found as ellipses by a further U-Net, and count if their centre "
+    "is in the area. Their diameter is the major axis, through the middle of the contrast. Black "
+    "dots and invisible loops were not counted."
+)
 ASSUMPTION = "if all Burgers vectors of a kind are equally frequent"
 
 
 def list_figures(result: ProjectedLines) -> list[tuple[str, str]]:
     """Return the key figures of a result."""
+    from hyperspy_stereo.lines.loops import describe_loops
+
     figures = [("density", result._describe_density())] if result._has_thickness else []
     if corrected := describe_corrected_density(result):
         figures.append(("with invisible lines", corrected))
     if result._has_thickness and result.density > 0:
         figures.append(("its error", describe_budget(result)))
+    if len(result._ellipses):
+        figures += [*describe_loops(result.small_loops()), ("black dots", "not counted")]
     area = result._with_unit(result.area, power=2)
     if result.picture is not None:
         area += f", {result.picture.is_valid.mean():.0%} of the image"

@@ -11,11 +11,13 @@ from matplotlib.colors import to_rgb
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
+from hyperspy_stereo.geometry.ellipses import outline_ellipses
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.plotting.overlay import scale_bar
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 COUNTED, REMOVED, EXCLUDED = (OKABE_ITO[name] for name in ("orange", "purple", "green"))
+LOOPS = OKABE_ITO["yellow"]
 UNSURE = "white"  # dots on a counted or a removed line
 EXCLUDED_OPACITY = 0.35
 LINE_WIDTH_PT = 1.1
@@ -42,14 +44,19 @@ def draw_counted_lines(
     removed: Sequence[np.ndarray],
     unsure: Sequence[np.ndarray],
     units: str,
+    loops: np.ndarray,
 ) -> None:
-    """Draw lines in their unit on a picture, with a scale bar, and a legend below the axes."""
+    """Draw lines and ellipses in their unit on a picture, with a scale bar and a legend."""
+    outlines = list(outline_ellipses(loops))
     pixel = 1.0
     if picture is not None:
         pixel = picture.pixel_size
-        counted, removed, unsure = map(picture.to_pixels, (counted, removed, unsure))
+        counted, removed, unsure, outlines = map(
+            picture.to_pixels, (counted, removed, unsure, outlines)
+        )
     handles: list[Artist] = []
-    for lines, colour, label in ((counted, COUNTED, "counted"), (removed, REMOVED, "removed")):
+    kinds = (counted, COUNTED, "counted"), (removed, REMOVED, "removed"), (outlines, LOOPS, "loops")
+    for lines, colour, label in kinds:
         if lines:
             x, y = join_with_gaps(lines)
             ax.plot(x, y, color=colour, lw=LINE_WIDTH_PT, solid_capstyle="round", gid=label)

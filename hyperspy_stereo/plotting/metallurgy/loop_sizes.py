@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import cycle
 from typing import TYPE_CHECKING
 
+import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.ticker import MaxNLocator
 
@@ -31,13 +32,16 @@ def plot_loops(loops: SmallLoops, ax: Axes | None) -> Axes:
     names = loops.classes["class"].tolist()
     palette = dict(zip(names, cycle(CLASS_COLOURS)))
     palette[UNDECIDED] = UNSURE_COLOUR if len(names) > 1 else OKABE_ITO["blue"]
-    present = [name for name in names if (loops.table["class"] == name).any()]
+    classes = np.asarray(loops.table.get("class", [UNDECIDED] * len(loops)))
+    present = [name for name in names if name in classes]
     ax.hist(
-        [loops.diameters[loops.table["class"] == name] for name in present],
+        [loops.diameters[classes == name] for name in present],
         edges,
         stacked=True,
         color=[palette[name] for name in present],
-        label=[name if name == UNDECIDED else vector_text(name) for name in present],
+        label=[name if name == UNDECIDED else vector_text(name) for name in present]
+        if "class" in loops.table
+        else None,
         edgecolor="white",
     )
     ax.axvline(loops.mean_diameter[0], color="0.2", lw=1, ls="--", label="mean")

@@ -10,7 +10,11 @@ import numpy as np
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.projected.wording import describe_corrected_density, list_figures
+from hyperspy_stereo.lines.projected.wording import (
+    LOOP_METHOD,
+    describe_corrected_density,
+    list_figures,
+)
 from hyperspy_stereo.plotting.report.tables import list_settings, table_html
 from hyperspy_stereo.runtime.markup import (
     html_list,
@@ -31,7 +35,7 @@ DETECTORS = {
 }
 CAPTION = (
     "The lines that count are orange, and purple lines were removed. The detector is unsure of "
-    "dotted lines. Green parts are no part of the area."
+    "dotted lines. Loops are yellow. Green parts are no part of the area."
 )
 
 
@@ -76,6 +80,8 @@ def describe_methods(result: ProjectedLines) -> str:
             sentences.append(f"With those lines, the density is {corrected}.")
     elif result._has_thickness:
         sentences.append(f"The density is {result._describe_density()}.")
+    if len(result._ellipses):
+        sentences.append(LOOP_METHOD)
     return " ".join(sentences)
 
 
@@ -92,9 +98,11 @@ def write_single_report(result: ProjectedLines, path: str | Path) -> Path:
         "Methods": html_paragraphs([result.methods]),
     }
     table = result.table().drop(columns="units")
+    loops = result.small_loops().table if len(result._ellipses) else table[:0]
     folded = {
         "Corrections": html_list(record.get("edits", []), is_numbered=True),
         "Lines": table_html(table, result.units, f"Lengths and positions are in {result.units}."),
+        "Loops": table_html(loops, result.units, "Angles are in degrees.") if len(loops) else "",
         "All settings": html_table("", list(list_settings(result.provenance))),
     }
     page = render(

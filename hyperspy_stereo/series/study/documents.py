@@ -20,14 +20,14 @@ from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.tables import write_workbook
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.lines.projected.roi_files import RoiFile
-from hyperspy_stereo.lines.projected.wording import ASSUMPTION
+from hyperspy_stereo.lines.projected.wording import ASSUMPTION, LOOP_METHOD
 from hyperspy_stereo.plotting.report.single_image import CAPTION, describe_detection
 from hyperspy_stereo.plotting.report.tables import table_html
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 from hyperspy_stereo.runtime.markup import html_paragraphs, html_table, png_address, render
 from hyperspy_stereo.runtime.summaries import format_with_error
 from hyperspy_stereo.runtime.units import METRES
-from hyperspy_stereo.series.study import figures
+from hyperspy_stereo.series.study import figures, loops
 from hyperspy_stereo.series.study.corrections import OF_IMAGEJ, find_edits, list_roi_paths
 from hyperspy_stereo.series.study.statistics import NO_THICKNESS, UNSURE, Comparison
 
@@ -39,6 +39,7 @@ MAX_LISTED_FAILURES = 5
 SHEET_IMAGES, SHEET_DPI = 6, 130
 BUDGET_NOTE = "The parts of each 1σ, relative to the density. Their squares add up."
 HEADS = {"length_um": "length (µm)", "area_um2": "area (µm²)", "thickness_nm": "thickness (nm)"}
+SIZES_CAPTION = "The diameters of the loops in each specimen, with their number in brackets."
 PLOT_CAPTION = (
     "Each dot is one area. The error of a mean includes their scatter, the detection and the "
     "thickness; most of the last two cancels in a ratio."
@@ -89,11 +90,28 @@ def list_specimens(study: Study) -> list[tuple[str, str]]:
     return rows
 
 
-def _compare_all(study: Study) -> list[Comparison]:
+def list_loops(study: Study) -> list[tuple[str, str]]:
+    """Return the figures of the loops in words, for each specimen that has some."""
+    if not study._images.loops.any():
+        return []
+    rows = []
+    for name, row in study.small_loops().query("loops > 0").iterrows():
+        diameter = f"{row.mean_diameter:.1f} ± {row.mean_diameter_error:.1f} nm"
+        parts = [f"{row.loops:.0f} without black dots", f"mean diameter {diameter}"]
+        if np.isfinite(row.number_density):
+            parts.append(format_with_error(row.number_density, row.number_density_error, "m^-3"))
+        if np.isfinite(row.density_without):
+            others = format_with_error(row.density_without, row.density_without_error, "m^-2")
+            parts.append(f"other lines {others}")
+        rows.append((f"loops of {name}", "; ".join(parts)))
+    return rows
+
+
+def _compare_all(study: Study, of: str = "density") -> list[Comparison]:
     names = study._images.specimen.unique().tolist()
     pairs = list(combinations(names, 2))
     pairs = pairs if len(names) <= MAX_PAIRED_SPECIMENS else pairs[: len(names) - 1]
-    return [study.compare(later, earlier) for earlier, later in pairs]
+    return [study.compare(later, earlier, of=of) for earlier, later in pairs]
 
 
 def list_ratios(study: Study) -> list[tuple[str, str]]:
@@ -116,7 +134,12 @@ def list_corrections(study: Study) -> list[tuple[str, str]]:
 
 def list_figures(study: Study) -> list[tuple[str, str]]:
     """Return the rows of the card of a study, which the command prints too."""
-    return [*list_specimens(study), *list_ratios(study), *list_corrections(study)]
+    return [
+        *list_specimens(study),
+        *list_ratios(study),
+        *list_loops(study),
+        *list_corrections(study),
+    ]
 
 
 def describe_methods(study: Study) -> str:
@@ -152,6 +175,8 @@ def describe_methods(study: Study) -> str:
             "specimens are taken to share the error of the thickness, and most of the common error "
             "of the detection."
         )
+    if images.loops.any():
+        sentences.append(f"{LOOP_METHOD} Their figures were averaged like the densities.")
     if n_left_out := len(study._images) - len(images):
         sentences.append(f"Images that gave no density were left out ({n_left_out}).")
     return " ".join(sentences)
@@ -171,6 +196,7 @@ def write_report(study: Study, path: str | Path) -> Path:
         + html_paragraphs(f"Corrections were {text}." for _, text in list_corrections(study))
         + html_paragraphs(list_doubts(study._images), "warning")
         + plot,
+        **({"Loops": _render_loops(study)} if study._images.loops.any() else {}),
         "Errors": _render_budget(study),
         "Methods": html_paragraphs([study.methods]),
         "The most doubtful images": Markup().join(sheets[:1]),
@@ -188,6 +214,16 @@ def write_report(study: Study, path: str | Path) -> Path:
     return write_file(path, page)
 
 
+def _render_loops(study: Study) -> str:
+    ratios = [
+        f"{figure.replace('_', ' ').capitalize()}: {ratio}"
+        for figure in (loops.NUMBER, loops.DIAMETER)
+        for ratio in _compare_all(study, figure)
+    ]
+    plot = render("figure", png_address(figures.draw_sizes_png(study, 130)), SIZES_CAPTION)
+    return html_table("", list_loops(study)) + html_paragraphs(ratios) + plot
+
+
 def _render_budget(study: Study) -> str:
     table = study.error_budget()
     advice = [f"{name}: {text}" for name, text in table.pop("advice").items()]
@@ -200,6 +236,7 @@ def _render_images(images: pd.DataFrame) -> str:
         density=images.density / 1e13,
         density_error=images.density_error / 1e13,
         lines=[f"{count:.0f}" if count >= 0 else "" for count in images.lines],
+        loops=[f"{count:.0f}" if count >= 0 else "" for count in images.loops],
         checked=images.checked.map({True: "yes"}),
     )
     return table_html(table.rename(columns=HEADS), "", "Densities are in 10¹³ m⁻².")
@@ -268,7 +305,7 @@ def _list_sheets(study: Study) -> dict[str, pd.DataFrame]:
             table[["length", "x", "y"]] *= METRES[result.units] / METRES["nm"]
             table.insert(0, "image", name)
             lines.append(table.rename(columns={"length": "length_nm", "x": "x_nm", "y": "y_nm"}))
-    return {
+    sheets = {
         "specimens": study.specimens().assign(density_units="m^-2").reset_index(),
         "errors": study.error_budget().reset_index(),
         "ratios": pd.DataFrame(map(vars, _compare_all(study))),
@@ -276,3 +313,9 @@ def _list_sheets(study: Study) -> dict[str, pd.DataFrame]:
         "images": study.images().reset_index(),
         "lines": pd.concat(lines or [pd.DataFrame()]),
     }
+    if study._images.loops.any():
+        in_nm = {name: f"{name}_nm" for name in loops.LENGTHS}
+        in_nm |= {name: f"{name}_nm" for name in (loops.DIAMETER, f"{loops.DIAMETER}_error")}
+        sheets["loops of specimens"] = study.small_loops().reset_index().rename(columns=in_nm)
+        sheets["loops"] = study.loops().rename(columns=in_nm)
+    return sheets

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import cycle
 from textwrap import fill
 from typing import TYPE_CHECKING
 
@@ -10,6 +11,7 @@ import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
+from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.plotting.annotated.counted_lines import draw_counted_lines
 from hyperspy_stereo.plotting.style import (
@@ -28,6 +30,8 @@ if TYPE_CHECKING:
 
 HEIGHT_INCH, SPECIMEN_INCH, MARGIN_INCH = 3.2, 1.4, 1.0
 DOTS_WIDTH, MEAN_OFFSET = 0.26, 0.2  # of the distance between two specimens
+SIZES_INCH, MAX_BINS = (4.4, 3.0), 25
+COLOURS = [OKABE_ITO[name] for name in ("blue", "orange", "green", "purple")] + ["black"]
 N_COLUMNS, PANEL_INCH = 3, 3.0
 LINE_WIDTH_PT = 0.8
 
@@ -55,6 +59,35 @@ def plot_specimens(study: Study, ax: Axes | None) -> Axes:
     return ax
 
 
+def plot_loop_sizes(study: Study, ax: Axes | None) -> Axes:
+    """See `Study.plot_loops`."""
+    loops = study.loops()
+    if len(loops) == 0:
+        raise ValueError("No loop was found, so there are no diameters to draw.")
+    ax = chart_axes(ax, *SIZES_INCH)
+    n_bins = int(np.clip(2 * np.sqrt(len(loops) / loops.specimen.nunique()), 6, MAX_BINS))
+    edges = MaxNLocator(n_bins, steps=[1, 2, 5]).tick_values(0, 1.1 * loops.diameter.max())
+    for (name, diameters), colour in zip(
+        loops.groupby("specimen", sort=False).diameter, cycle(COLOURS), strict=False
+    ):
+        percentages = 100 * np.histogram(diameters, edges)[0] / len(diameters)
+        label = literal(f"{name} ({len(diameters)})")
+        ax.stairs(percentages, edges, fill=True, color=colour, alpha=0.15)
+        ax.stairs(percentages, edges, color=colour, lw=1.5, label=label)
+    ax.set(xlabel="diameter (nm)", ylabel="loops (%)", xlim=(0, edges[-1]))
+    ax.spines[["top", "right"]].set_visible(False)
+    ax.legend(frameon=False)
+    return ax
+
+
+@plain_style
+def draw_sizes_png(study: Study, dpi: float) -> bytes:
+    """Return the plot of the diameters of the loops."""
+    figure = new_figure(*SIZES_INCH, dpi, layout="constrained")
+    plot_loop_sizes(study, figure.add_subplot())
+    return png_of(figure)
+
+
 def _choose_size(n_specimens: int) -> tuple[float, float]:
     return MARGIN_INCH + SPECIMEN_INCH * max(n_specimens, 2), HEIGHT_INCH
 
@@ -80,7 +113,7 @@ def plot_sheet(study: Study, names: Sequence[str], figure: Figure | None = None)
         ax.set_axis_off()
         picture = result.picture and result.picture._replace(all_pixels=None)
         lines = result.lines, result.removed_lines, result.unsure_lines
-        draw_counted_lines(ax, picture, *lines, result.units)
+        draw_counted_lines(ax, picture, *lines, result.units, result._ellipses)
         if legend := ax.get_legend():
             legend.remove()
         plt.setp(ax.lines, linewidth=LINE_WIDTH_PT)

@@ -19,7 +19,7 @@ from hyperspy_stereo.runtime.markup import html_card
 from hyperspy_stereo.runtime.progress import DELAY_SECONDS, shows_progress
 from hyperspy_stereo.runtime.summaries import printable
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
-from hyperspy_stereo.series.study import documents, figures, statistics
+from hyperspy_stereo.series.study import documents, figures, loops, statistics
 from hyperspy_stereo.series.study.corrections import (
     OF_EDITOR,
     adopt_folder,
@@ -122,13 +122,31 @@ class Study:
         table = pd.DataFrame(rows.values(), index=list(rows), columns=columns)
         return table.rename_axis("specimen")
 
+    def small_loops(self) -> pd.DataFrame:
+        """Return a row for the loops of each specimen; black dots are not counted.
+
+        `number_density` is in m⁻³, `mean_diameter` in nm, and `density_without` is that of the
+        other lines in m⁻². Each has a column with its 1-sigma, which is made like that of
+        :meth:`specimens`. None is corrected for g·b = 0.
+        """
+        return loops.tabulate_specimens(self._images, self._outcomes)
+
+    def loops(self) -> pd.DataFrame:
+        """Return a row for each loop of each image, with its ellipse in nm and degrees."""
+        return loops.tabulate_loops(self._images, self._outcomes)
+
     @property
     def _is_corrected(self) -> bool:
         fractions = self._images.visible_fraction[self._images.density.notna()]
         return bool(len(fractions) and fractions.notna().all())
 
     def compare(
-        self, specimen: str, reference: str, *, common_thickness_error: bool = True
+        self,
+        specimen: str,
+        reference: str,
+        *,
+        of: str = "density",
+        common_thickness_error: bool = True,
     ) -> Comparison:
         """Return the density of a specimen over that of a reference, with its 95 % interval.
 
@@ -139,6 +157,8 @@ class Study:
         ----------
         specimen, reference : str
             Their names in the notes.
+        of : {"density", "number_density", "mean_diameter", "density_without"}
+            What is compared; the last three are those of :meth:`small_loops`.
         common_thickness_error : bool
             Whether the errors of the thickness are those of one method, and so cancel. Give False
             if each specimen has a single measurement of its own.
@@ -147,11 +167,19 @@ class Study:
         names = [specimens.get(str(each).strip().casefold(), "") for each in (specimen, reference)]
         if "" in names or names[0] == names[1]:
             raise ValueError(f"Give two of the specimens {', '.join(specimens.values())}.")
-        areas = statistics.tabulate_areas(self._images, self._is_corrected)
-        ratio = statistics.compare_specimens(areas, names, common_thickness_error)
+        if of not in ("density", *loops.FIGURES):
+            raise ValueError(f"of is {of!r}; give one of density, {', '.join(loops.FIGURES)}.")
+        images = self._images
+        if of in loops.FIGURES:
+            images = loops.tabulate_figure(images, self._outcomes, of)
+        counted = "loops" if of in (loops.NUMBER, loops.DIAMETER) else "lines"
+        is_corrected = self._is_corrected and counted == "lines"
+        areas = statistics.tabulate_areas(images, is_corrected)
+        ratio = statistics.compare_specimens(areas, names, common_thickness_error, counted)
         families = [self._list_families(name) for name in names]
-        if not self._is_corrected and families[0] != families[1]:
-            remark = "it is that of the lines which different reflections show: give the crystal"
+        if not is_corrected and families[0] != families[1]:
+            remark = f"it is that of the {counted} which different reflections show"
+            remark += ": give the crystal" * (counted == "lines")
             ratio = replace(ratio, remark="; ".join(filter(None, [ratio.remark, remark])))
         return ratio
 
@@ -167,6 +195,10 @@ class Study:
     def plot(self, ax: Axes | None = None) -> Axes:
         """Draw a dot for each area, beside the mean of its specimen with its 1-sigma."""
         return figures.plot_specimens(self, ax)
+
+    def plot_loops(self, ax: Axes | None = None) -> Axes:
+        """Draw the distribution of the diameters of the loops in each specimen."""
+        return figures.plot_loop_sizes(self, ax)
 
     def plot_images(self, count: int = 12) -> Figure:
         """Draw the counted lines on some images, the most doubtful of the unchecked ones first."""
@@ -235,7 +267,7 @@ class Study:
         return documents.write_report(self, path)
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
-        """Write an ``.xlsx`` workbook of specimens, images and lines; or the files for ImageJ.
+        """Write an ``.xlsx`` workbook of specimens, images, lines and loops; or ImageJ's files.
 
         A folder or a ``.zip`` gets a calibrated ``.tif`` and a ``.zip`` of ROIs for each image.
         Later studies of these images read the ROIs that were changed in that folder.

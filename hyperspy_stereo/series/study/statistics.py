@@ -65,16 +65,29 @@ def tabulate_images(entries: Sequence[Entry], outcomes: Mapping[str, Outcome]) -
         row["g"] = " ".join(map(str, entry.row.g or ()))
         rows.append(
             row
-            | ({"status": result, "warnings": ""} if isinstance(result, str) else _describe(result))
+            | (
+                {"status": result, "warnings": ""}
+                if isinstance(result, str)
+                else describe_image(result)
+            )
         )
-    numbers = ["density", "density_error", "lines", "length_um", "area_um2", "thickness_nm"]
+    numbers = [
+        "density",
+        "density_error",
+        "lines",
+        "loops",
+        "length_um",
+        "area_um2",
+        "thickness_nm",
+    ]
     further = ["visible_fraction", "checked", "doubt", "status", "warnings", "volume", *ERRORS]
     table = pd.DataFrame(rows, columns=["image", "specimen", "area", "g", *numbers, *further])
     table["checked"] = table.checked.eq(True)
     return table.set_index("image")
 
 
-def _describe(result: ProjectedLines) -> dict[str, object]:
+def describe_image(result: ProjectedLines) -> dict[str, object]:
+    """Return the numbers and the status of one image."""
     length, to_um = result.total_length, METRES[result.units] * 1e6
     status = ""
     if np.isnan(result.length_error):  # to leave out a tangle would lower the mean
@@ -83,6 +96,7 @@ def _describe(result: ProjectedLines) -> dict[str, object]:
     doubtful_length = result.length_error + result.removed_length / 2
     row: dict[str, object] = {
         "lines": len(result.lines),
+        "loops": len(result._ellipses),
         "length_um": length * to_um,
         "area_um2": result.area * to_um**2,
         "checked": result.is_checked,
@@ -132,22 +146,26 @@ def tabulate_areas(images: pd.DataFrame, corrected: bool = False) -> pd.DataFram
     return areas.assign(volume=volumes.max(), images=volumes.size())
 
 
-def average_specimen(areas: pd.DataFrame, name: str) -> tuple[Mean, str]:
+def average_specimen(areas: pd.DataFrame, name: str, counted: str = "lines") -> tuple[Mean, str]:
     """Return the mean of the areas of one specimen, and what keeps it from being compared."""
     specimen_areas = areas[areas.index.get_level_values("specimen") == name]
     if len(specimen_areas) == 0:
-        return Mean(), "no image has a density"
+        return Mean(), "no image has a density" if counted == "lines" else "no loop was measured"
     if np.allclose(specimen_areas.unsure, 1):
         return Mean(), "all its images are unsure: check them in edit()"
     mean = average_areas(specimen_areas)
     if mean.density == 0:
-        return mean, "it has no lines; twice the error is its upper limit"
+        return mean, f"it has no {counted}; twice the error is its upper limit"
     return mean, "one area does not show how much areas differ" if len(specimen_areas) == 1 else ""
 
 
-def compare_specimens(areas: pd.DataFrame, names: Sequence[str], is_common: bool) -> Comparison:
+def compare_specimens(
+    areas: pd.DataFrame, names: Sequence[str], is_common: bool, counted: str = "lines"
+) -> Comparison:
     """Return the ratio of two specimens; `is_common` says whether their thicknesses err alike."""
-    (first, second), remarks = zip(*(average_specimen(areas, name) for name in names), strict=True)
+    (first, second), remarks = zip(
+        *(average_specimen(areas, name, counted) for name in names), strict=True
+    )
     ratio = first.density / (second.density or np.nan)
     if any(remarks):
         named = (f"{name}: {remark}" for name, remark in zip(names, remarks, strict=True) if remark)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.geometry.ellipses import NO_ELLIPSES
 from hyperspy_stereo.geometry.polyline import measure_lengths
 from hyperspy_stereo.lines.projected import budget
 from hyperspy_stereo.lines.projected.wording import CONFIRMATION, list_figures
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
     from hyperspy.drawing._markers.lines import Lines
     from matplotlib.axes import Axes
 
+    from hyperspy_stereo.geometry.lengths import Length
+    from hyperspy_stereo.lines.loops import SmallLoops
     from hyperspy_stereo.lines.projected.picture import Picture
 
 #: Mean length of lines of random direction over that of their projection (J. E. Bailey and
@@ -84,6 +87,8 @@ class ProjectedLines:
         Fraction of the Burgers vectors with g·b ≠ 0; NaN without a crystal and g.
     length_errors : dict
         The parts of `length_error`, by "false", "missed" and "hidden".
+    loops : (n, 5) ndarray or None
+        x, y, both axes and the angle of each loop; see :meth:`small_loops`. None in older files.
     """
 
     lines: list[np.ndarray]
@@ -101,6 +106,7 @@ class ProjectedLines:
     dislocation_index: list[int] = field(default_factory=list)
     visible_fraction: float = np.nan
     length_errors: dict[str, float] = field(default_factory=dict)
+    loops: np.ndarray | None = None
 
     @cached_property
     def line_lengths(self) -> np.ndarray:
@@ -208,6 +214,36 @@ class ProjectedLines:
 
         return tabulate_lines(self)
 
+    def small_loops(self, max_diameter: Length | None = None) -> SmallLoops:
+        """Return the diameters and the number density of the loops, and the density without them.
+
+        Open loops and those seen edge-on count, if their centre is in the valid area. Black dots
+        do not count. :attr:`density` includes those parts of the loops that were traced as lines.
+
+        Parameters
+        ----------
+        max_diameter : length, optional
+            Diameter from which a loop is left to the lines, in :attr:`units`. By default all count.
+
+        Raises
+        ------
+        ValueError
+            If the result was saved by a version that counted no loops.
+        """
+        from hyperspy_stereo.lines.projected.loops import measure_loops
+
+        return measure_loops(self, max_diameter)
+
+    def plot_loops(self, ax: Axes | None = None) -> Axes:
+        """Draw the histogram of the diameters of :meth:`small_loops`."""
+        from hyperspy_stereo.plotting.annotated import plot_loops
+
+        return plot_loops(self.small_loops(), ax)
+
+    @property
+    def _ellipses(self) -> np.ndarray:
+        return NO_ELLIPSES if self.loops is None else self.loops
+
     @_WithOwnResult
     def pool(results: Iterable[ProjectedLines]) -> pd.DataFrame:  # type: ignore[misc]
         """Return a table of the densities of this image and of others, with their mean at the end.
@@ -240,7 +276,7 @@ class ProjectedLines:
         *,
         removed: bool = True,
     ) -> Axes:
-        """Show the counted, removed and unsure lines and the excluded area on the image.
+        """Show the counted, removed and unsure lines, the loops and the excluded area on the image.
 
         The lines are vector graphics, so that the figure, saved as PDF, suits a paper.
 
@@ -260,15 +296,15 @@ class ProjectedLines:
         ax.set_axis_off()
         others = (self.removed_lines, self.unsure_lines) if removed else ([], [])
         picture = self.picture and self.picture.at_own_resolution()
-        draw_counted_lines(ax, picture, self.lines, *others, self.units)
+        draw_counted_lines(ax, picture, self.lines, *others, self.units, self._ellipses)
         return ax
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
         """Save the result; the suffix gives the format.
 
         ``.npz`` keeps everything. ``.csv`` and ``.xlsx`` have the figures and the table. For
-        ImageJ, ``.zip`` has the lines and the valid area as ROIs, and ``.tif`` is the calibrated
-        image with these as its overlay.
+        ImageJ, ``.zip`` has the lines, the loops and the valid area as ROIs, and ``.tif`` is the
+        calibrated image with these as its overlay.
         """
         from hyperspy_stereo.lines.projected.files import save_lines
 
@@ -277,8 +313,9 @@ class ProjectedLines:
     def with_rois(self, path: str | Path) -> ProjectedLines:
         """Return the result for the lines and the "valid area" that were corrected in ImageJ.
 
-        Give the ``.zip`` of its ROI Manager, or a ``.tif`` with an overlay. Arrows and texts do not
-        count. The lines are checked if a ROI was changed, or if they were so when they were saved.
+        Give the ``.zip`` of its ROI Manager, or a ``.tif`` with an overlay. Ellipses and ovals are
+        loops, and arrows and texts do not count. The lines are checked if a ROI was changed, or if
+        they were so when they were saved.
 
         Raises
         ------
@@ -365,6 +402,8 @@ class ProjectedLines:
         text = f"{len(self.lines)} lines, projected length {self.total_length:.4g} {self.units}"
         if self._has_thickness:
             text += f", density {self._describe_density()}"
+        if n_loops := len(self._ellipses):
+            text += f"; {n_loops} loop{'s' * (n_loops != 1)}"
         if self.removed_lines:
             text += f"; {self.removed_length:.4g} {self.units} were removed as artefacts"
         return printable(f"<ProjectedLines: {text}; {self._describe_check()}>")

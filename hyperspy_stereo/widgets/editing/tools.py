@@ -10,7 +10,8 @@ import ipywidgets as widgets
 from hyperspy_stereo.widgets.view3d import rigid
 
 ANY_NUMBER = -1  # of positions, as for a polygon
-LABELS = {"confirm_fault": "Fault", "set_name": "Name"}  # that are not the names of their tools
+# Those that are not the names of their tools:
+LABELS = {"confirm_fault": "Fault", "set_name": "Name", "delete_loop": "No loop"}
 
 
 class Tool(NamedTuple):

@@ -13,6 +13,7 @@ from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.neural.tiles import binned
 from hyperspy_stereo.plotting.annotated.counted_lines import (
     COUNTED,
+    LOOPS,
     REMOVED,
     UNSURE,
     join_with_gaps,
@@ -50,7 +51,7 @@ class MicrographCanvas(ZoomCanvas):
         self._image = fill_missing(image)
         self._greys: dict[int, np.ndarray] = {}  # by their binning
         self._is_valid = np.ones(image.shape, bool)
-        widths = {REMOVED: 1.1, COUNTED: 1.1, UNSURE: 1.1, LOST: 2.6, GAINED: 2.6}
+        widths = {REMOVED: 1.1, COUNTED: 1.1, UNSURE: 1.1, LOST: 2.6, GAINED: 2.6, LOOPS: 1.1}
         self._layers = [ax.plot([], [], color=colour, lw=lw)[0] for colour, lw in widths.items()]
         self._layers[list(widths).index(UNSURE)].set_linestyle(":")
         outlined = [withStroke(linewidth=3, foreground="black")]
@@ -68,7 +69,7 @@ class MicrographCanvas(ZoomCanvas):
     def show(
         self, layers: Sequence[Sequence[np.ndarray]], is_valid: np.ndarray, clicks: list[Any]
     ) -> None:
-        """Draw the removed, counted, unsure, lost and gained lines, the area, and any clicks."""
+        """Draw removed, counted, unsure, lost and gained lines, loops, the area, and any clicks."""
         for artist, lines in zip(self._layers, layers, strict=True):
             artist.set_data(*join_with_gaps(lines))
         self._clicks.set_data(*np.reshape(clicks, (-1, 2)).T)

@@ -11,8 +11,15 @@ import ipywidgets as widgets
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.ellipses import MAJOR, outline_ellipses
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected
-from hyperspy_stereo.plotting.annotated.counted_lines import COUNTED, EXCLUDED, REMOVED, UNSURE
+from hyperspy_stereo.plotting.annotated.counted_lines import (
+    COUNTED,
+    EXCLUDED,
+    LOOPS,
+    REMOVED,
+    UNSURE,
+)
 from hyperspy_stereo.signals.steps.lines.measuring import Measurement
 from hyperspy_stereo.widgets.editing.correction_panel import CorrectionPanel
 from hyperspy_stereo.widgets.editing.edit_file import Edit, as_plain
@@ -20,6 +27,7 @@ from hyperspy_stereo.widgets.editing.editor_canvas import GAINED, LOST
 from hyperspy_stereo.widgets.editing.room import Room
 from hyperspy_stereo.widgets.editing.tools import (
     ANY_NUMBER,
+    LABELS,
     POLYGON_TOOLS,
     Tool,
     make_button,
@@ -40,6 +48,7 @@ TOOLS = {
     **POLYGON_TOOLS,
     "draw": Tool("Click along a missing line, then its last point again.", ANY_NUMBER),
     "loop": Tool("Click both ends of a loop's long axis, then its rim between them.", 3),
+    "delete_loop": Tool("Click into a false loop. A line along it stays a line.", 1),
 }
 SIDE_WIDTH_PX, BUTTON_WIDTH_PX = 272, 86
 GAPS_PX = 16  # around the image
@@ -47,6 +56,7 @@ LEGEND = {
     "━ counted": COUNTED,
     "━ removed": REMOVED,
     f'<span style="color:{UNSURE};background:{COUNTED}">┅</span> unsure': COUNTED,
+    f'<span style="color:{LOOPS};background:#555">◯</span> loop': "inherit",
     "■ excluded": EXCLUDED,
     "━ just removed": LOST,
     "━ just added": GAINED,
@@ -117,8 +127,12 @@ class MicrographEditor(CorrectionPanel):
         return self._correct("draw", *points)
 
     def loop(self, start: ArrayLike, end: ArrayLike, rim: ArrayLike) -> MicrographEditor:
-        """Add an ellipse, by both ends of its long axis and by a further position on its rim."""
+        """Add a loop, by both ends of its long axis and by a further position on its rim."""
         return self._correct("loop", start, end, rim)
+
+    def delete_loop(self, at: ArrayLike) -> MicrographEditor:
+        """Remove the loop around a position; a detected line along it stays a line."""
+        return self._correct("delete_loop", at)
 
     def confirm(self) -> MicrographEditor:
         """Record that the lines were checked by eye, as any correction does."""
@@ -131,7 +145,8 @@ class MicrographEditor(CorrectionPanel):
         return self
 
     def _carry_out(self, edit: Edit) -> None:
-        self._go_on(edit, edit.tool.capitalize(), getattr(self._state, edit.tool)(*edit.positions))
+        label = LABELS.get(edit.tool, edit.tool.capitalize())
+        self._go_on(edit, label, getattr(self._state, edit.tool)(*edit.positions))
 
     def _keep(self, edits: list[Edit], by_hand: Corrected) -> None:
         if self._file is not None:
@@ -151,6 +166,8 @@ class MicrographEditor(CorrectionPanel):
             )
             if not np.isclose(new, old, atol=0)
         ]
+        if n_loops := len(self.lines._ellipses) - len(earlier._ellipses):
+            changes.append(f"{n_loops:+} loop{'s' * (abs(n_loops) != 1)}")
         self._outcome += f": {', '.join(changes) or 'the same lines'}."
         self._on_change()
 
@@ -196,7 +213,7 @@ class MicrographEditor(CorrectionPanel):
 
     def _click(self, position: tuple[float, float]) -> None:
         tool = self._tool.value
-        if TOOLS[tool].n_positions == 1:
+        if TOOLS[tool].n_positions == 1 and tool != "delete_loop":
             position = self._canvas.snap(position, counted_only=tool != "accept")
         elif tool in POLYGON_TOOLS:
             position = self._canvas.snap_to_border(position)
@@ -219,7 +236,9 @@ class MicrographEditor(CorrectionPanel):
         )
         kinds = lines.removed_lines, lines.lines, lines.unsure_lines
         shown = [self._measurement.picture.to_pixels(each) for each in kinds]
-        self._canvas.show([*shown, lost, gained], state.area.is_valid, self._clicks)
+        loops = list(outline_ellipses(state.list_loops()))
+        lost += [outline_ellipses(e.ellipse[None])[0] for e in {*before.loops} - {*state.loops}]
+        self._canvas.show([*shown, lost, gained, loops], state.area.is_valid, self._clicks)
         self._figures.value = _format_figures(lines)
         self._update_copies_later()
 
@@ -241,8 +260,12 @@ def _format_figures(lines: ProjectedLines) -> str:
     """Return the density in large type, or what is missing for it, above length and area."""
     headline = lines._describe_density() if lines._has_thickness else "no density yet"
     advice = "" if lines._has_thickness else "<br>It needs <code>edit(thickness=...)</code>."
+    loops = ""
+    if len(diameters := lines._ellipses[:, MAJOR]):
+        mean = f"{diameters.mean():.3g} {escape(lines.units)}"
+        loops = f"{len(diameters)} loop{'s' * (len(diameters) != 1)} of {mean} on average<br>"
     return (
         f'<div style="line-height:1.4"><b style="font-size:1.35em">{escape(headline)}</b><br>'
-        f"{len(lines.lines)} lines of {escape(lines._with_unit(lines.total_length))}<br>"
+        f"{len(lines.lines)} lines of {escape(lines._with_unit(lines.total_length))}<br>{loops}"
         f"in {escape(lines._with_unit(lines.area, power=2))}{advice}</div>"
     )

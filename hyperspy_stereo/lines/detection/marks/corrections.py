@@ -11,7 +11,15 @@ from numpy.typing import ArrayLike
 from scipy import ndimage
 from scipy.spatial import KDTree
 
-from hyperspy_stereo.geometry.polygon import check_polygon, fill_polygon, outline_ellipse
+from hyperspy_stereo.geometry.ellipses import (
+    CENTRE,
+    MAJOR,
+    NO_ELLIPSES,
+    ellipse_through,
+    measure_offsets,
+    outline_ellipses,
+)
+from hyperspy_stereo.geometry.polygon import check_polygon, fill_polygon
 from hyperspy_stereo.geometry.polyline import arc_length, evenly, runs
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
@@ -25,17 +33,25 @@ SAME_LINE_PX = 3.0
 MIN_DRAWN_PX = 4.0
 MIN_RETRACED_PX = 12.0  # lines that cross at 30° are near each other for so long
 MIN_SAME_FRACTION = 0.7  # of a piece or a line that lies on a drawn one
+SAME_LOOP_DIAMETERS = 0.3  # by which the centres and the sizes of one loop may differ
 BY_HAND, BY_MARK, BY_LIKENESS = "deleted", "marked as false", "like a marked line"
 
 
 class Detected:
     """The `lines` of an image as they were detected, with what all their corrections share.
 
-    `describe` returns the appearances of the pieces, and is called at the first mark.
+    `describe` returns the appearances of the pieces, and is called at the first mark. The `loops`
+    are ellipses (n, 5).
     """
 
-    def __init__(self, lines: ImageLines, describe: Callable[[], Appearances]) -> None:
+    def __init__(
+        self,
+        lines: ImageLines,
+        describe: Callable[[], Appearances],
+        loops: np.ndarray = NO_ELLIPSES,
+    ) -> None:
         self.lines = lines
+        self.loops = loops
         self.pieces = lines.pieces
         self.working_pixel = 1 / min(lines.decisions.scale, 1.0)
         self.points = np.vstack([np.zeros((0, 2)), *self.pieces.paths])
@@ -89,6 +105,14 @@ class Area:
 
 
 @dataclass(frozen=True, eq=False)
+class Loop:
+    """An `ellipse` (5,), and the one of the drawn lines that is its `outline`, if it was drawn."""
+
+    ellipse: np.ndarray
+    outline: np.ndarray | None = None
+
+
+@dataclass(frozen=True, eq=False)
 class Corrected:
     """One state of the corrections; each tool returns the next one, or raises a ValueError.
 
@@ -104,6 +128,8 @@ class Corrected:
         The lines that were added.
     area : Area
         Where lines count.
+    loops : tuple of Loop
+        The detected loops that are left, and the drawn ones.
     """
 
     detected: Detected
@@ -111,13 +137,15 @@ class Corrected:
     is_deleted: np.ndarray
     drawn: tuple[np.ndarray, ...]
     area: Area
+    loops: tuple[Loop, ...]
 
     @classmethod
     def start(cls, detected: Detected) -> Corrected:
         """Return the state without any correction."""
         n_pieces = len(detected.pieces.paths)
         area = Area(~is_excluded(detected.lines.causes))
-        return cls(detected, np.zeros(n_pieces), np.zeros(n_pieces, bool), (), area)
+        loops = tuple(map(Loop, detected.loops))
+        return cls(detected, np.zeros(n_pieces), np.zeros(n_pieces, bool), (), area, loops)
 
     @cached_property
     def is_counted(self) -> np.ndarray:
@@ -142,6 +170,14 @@ class Corrected:
             stretches = runs(np.flatnonzero(is_new), np.zeros(len(line))) if is_new.any() else []
             parts += [line[stretch] for stretch in stretches if len(stretch) > 1]
         return parts
+
+    def list_loops(self) -> np.ndarray:
+        """Return the ellipses (n, 5) whose centres are in the valid area."""
+        return self._ellipses[nearest_values(self.area.is_valid, self._ellipses[:, CENTRE])]
+
+    @cached_property
+    def _ellipses(self) -> np.ndarray:
+        return np.vstack([NO_ELLIPSES, *(loop.ellipse for loop in self.loops)])
 
     def list_removed(self) -> tuple[list[np.ndarray], list[str]]:
         """Return the lines in the area that do not count, and the reason for each."""
@@ -204,9 +240,16 @@ class Corrected:
     def delete(self, at: ArrayLike) -> Corrected:
         """Remove the line at a position, and no other."""
         if (number := self._find_drawn(at)) is not None:
-            return replace(self, drawn=self.drawn[:number] + self.drawn[number + 1 :])
+            return self._without_drawn(self.drawn[number])
         is_line = self._find_line(at, self.is_counted, "counted line")
         return replace(self, is_deleted=self.is_deleted | is_line)
+
+    def _without_drawn(self, line: np.ndarray) -> Corrected:
+        return replace(
+            self,
+            drawn=tuple(each for each in self.drawn if each is not line),
+            loops=tuple(loop for loop in self.loops if loop.outline is not line),
+        )
 
     def _find_drawn(self, at: ArrayLike) -> int | None:
         """Return the index of the drawn line at a position, unless a counted piece is nearer."""
@@ -268,8 +311,35 @@ class Corrected:
         return self._add(_check_positions(points))
 
     def loop(self, start: ArrayLike, end: ArrayLike, rim: ArrayLike) -> Corrected:
-        """Add an ellipse, by both ends of one axis and by a further position on it."""
-        return self._add(outline_ellipse(*_check_positions([start, end, rim])))
+        """Add a loop, by both ends of one axis and by a further position on it.
+
+        It replaces a detected loop of about its place and size. Its outline counts as a line.
+        """
+        ellipse = ellipse_through(*_check_positions([start, end, rim]))
+        state = self._add(outline_ellipses(ellipse[None])[0])
+        differences = np.linalg.norm((self._ellipses - ellipse)[:, : MAJOR + 1], axis=1)
+        others = [
+            loop
+            for loop, difference in zip(self.loops, differences, strict=True)
+            if loop.outline is not None or difference > SAME_LOOP_DIAMETERS * ellipse[MAJOR]
+        ]
+        return replace(state, loops=(*others, Loop(ellipse, state.drawn[-1])))
+
+    def delete_loop(self, at: ArrayLike) -> Corrected:
+        """Remove the loop that a position is in or on; a detected line along it stays."""
+        position = _check_positions([at])[0]
+        margin = SAME_LINE_PX * self.detected.working_pixel
+        is_hit = measure_offsets(self._ellipses, position, margin) <= 1
+        if not is_hit.any():
+            raise ValueError(
+                f"There is no loop at ({position[0]:g}, {position[1]:g}), so nothing was changed. "
+                "Positions are x and y in px of the image."
+            )
+        distances = np.hypot(*(self._ellipses[:, CENTRE] - position).T)
+        loop = self.loops[np.where(is_hit, distances, np.inf).argmin()]
+        if loop.outline is not None:
+            return self._without_drawn(loop.outline)
+        return replace(self, loops=tuple(each for each in self.loops if each is not loop))
 
     def _add(self, vertices: np.ndarray) -> Corrected:
         """Add a polyline, which replaces the detected pieces that it covers."""

@@ -14,6 +14,7 @@ from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
+from hyperspy_stereo.lines.detection.loop_finder import find_loops
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
@@ -72,7 +73,12 @@ class Measurement:
         self._lines = lines_of_view(self._maps, 0, roi)
         images = self._maps.attached("images")
         self.image = 1.0 - self._lines.line if images is None else images[0]
-        self.start = Corrected.start(Detected(self._lines, self._describe_pieces))
+        causes, decisions = self._lines.causes, self._lines.decisions
+        self._is_visible = ~is_excluded(causes) | (causes == Cause.OUTSIDE_ROI)
+        loops = find_loops(
+            fill_missing(self.image), self._is_visible, decisions.scale, decisions.has_dark_lines
+        )
+        self.start = Corrected.start(Detected(self._lines, self._describe_pieces, loops))
         grid = Grid.of_axes(self._maps.axes_manager.signal_axes)
         self.picture = Picture.of_image(self.image, self.start.area.is_valid, self.pixel_size)
         self.picture = self.picture._replace(
@@ -93,8 +99,7 @@ class Measurement:
 
     def _describe_pieces(self) -> Appearances:
         scale, has_dark_lines = self._lines.decisions.scale, self._lines.decisions.has_dark_lines
-        is_visible = self.start.area.is_valid | (self._lines.causes == Cause.OUTSIDE_ROI)
-        view = view_at_scale(fill_missing(self.image), is_visible, scale, has_dark_lines)
+        view = view_at_scale(fill_missing(self.image), self._is_visible, scale, has_dark_lines)
         return describe_pieces(view, self._lines.pieces, scale)
 
     @cached_property
@@ -161,6 +166,7 @@ class Measurement:
             unsure_lines=self.picture.to_positions([*unsure[0], *unsure[1]]),
             picture=self.picture._replace(is_valid=is_valid),
             visible_fraction=self._visible_fraction,
+            loops=self.picture.place_ellipses(state.list_loops()),
             **assess_lines(counted, evidence, *sizes, is_checked=bool(edits) and not is_by_eye),
             provenance=self._record | {"Stereo": stereo},
         )
