@@ -116,6 +116,17 @@ def study() -> None:
     result.plot().figure.savefig(HERE / "study.png", dpi=110)
 
 
+def loops() -> None:
+    """The loops of one irradiated image, and their diameters in the whole study."""
+    figure, (left, right) = plt.subplots(1, 2, figsize=(8, 3.9), layout="constrained")
+    with TemporaryDirectory() as folder:
+        notes = hyperspy_stereo.datasets.write_example("irradiated", folder)[-1]
+        result = hyperspy_stereo.measure_study(notes, cache=folder)
+        result["5dpa_1.tif"].plot(left, removed=False)
+    result.plot_loops(right)
+    figure.savefig(HERE / "loops.png", dpi=100)
+
+
 def simulated_truth() -> None:
     """The views of the example, and its truth."""
     pair, truth = example_stereo_pair()
@@ -475,6 +486,7 @@ if __name__ == "__main__":
         first_steps,
         single_image,
         study,
+        loops,
         simulated_truth,
         disc,
         gallery,

@@ -7,6 +7,7 @@ import numpy as np
 import pandas as pd
 import pytest
 
+from benchmarks.detection import own_foils
 from hyperspy_stereo import DislocationMap, Micrograph, load
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.projected.length_errors import COMMON_FRACTION
@@ -129,3 +130,19 @@ def test_a_notebook_that_runs_again_gives_the_same_lines(crossing, tmp_path):
     assert first.lines.total_length == second.lines.total_length
     exec(second.code, names := {"maps": maps, "hs": hs})
     assert names["editor"].lines.total_length == first.lines.total_length
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("seed", [6_391_003, 6_391_006])
+def test_a_hole_changes_unsure_lines_within_their_error(seed):
+    """The lines of these foils are black and white, and so resemble slip traces."""
+    foil, _ = own_foils.paint_foil(seed)
+    covered, is_foil = own_foils.cover_part(foil, 1.5, 3.0, np.random.default_rng(seed))
+    intact, holed = (
+        Micrograph(own_foils.add_noise(image, np.random.default_rng(seed)))
+        .detect_dislocations()
+        .measure(thickness=100, roi=roi)
+        for image, roi in ((foil, is_foil), (covered, None))
+    )
+    assert abs(holed.density - intact.density) < 2 * holed.density_error
