@@ -30,7 +30,7 @@ from benchmarks.detection.loop_scenes import painted
 from benchmarks.detection.own_foils import add_noise, paint_foil
 from benchmarks.specimens.measured_loops import BLACK_DOT, count_loops, match_loops
 from hyperspy_stereo import Micrograph
-from hyperspy_stereo.lines.detection.loop_finder import find_loops
+from hyperspy_stereo.lines.projected.loop_finder import find_loops
 from hyperspy_stereo.lines.projected.loops import remove_loops
 from hyperspy_stereo.signals.results.projected import ProjectedLines
 

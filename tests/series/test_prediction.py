@@ -90,7 +90,7 @@ def test_a_file_of_edits_keeps_the_prediction(tmp_path, version):
     part = network.keep(network.line_index < 2)
     file.write(Corrections(network, [Edit("delete", ((1, 2),))], part))
     content = json.loads(path.read_text())
-    assert content["version"] == 10
+    assert content["version"] == 11
     path.write_text(json.dumps(content | {"version": version}))
     corrected = EditFile(path, "scan").corrections_for(network, image).corrected
     assert corrected.n_lines == 2

@@ -453,7 +453,7 @@ def test_the_inspector_of_a_series_repeats_corrections_on_all_scans(tmp_path):
     editor.delete(middle_of_line(editor, 2)).show_scan(1)
     editor.set_vector(middle_of_line(editor, 0), (1, -1, 0))
     content = json.loads(path.read_text())
-    assert (content["version"], content["edits"][1]["vector"]) == (10, "1/2[1-10]")
+    assert (content["version"], content["edits"][1]["vector"]) == (11, "1/2[1-10]")
     again = network.inspect(given, path)
     assert_same_series(again.lines, editor.lines)
     assert again.undo().undo().lines is network

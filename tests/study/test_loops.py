@@ -1,5 +1,6 @@
 """Loops apart from lines: in one image, in its editor, in ImageJ, and in a study."""
 
+import json
 from dataclasses import replace
 
 import numpy as np
@@ -83,6 +84,13 @@ def test_the_editor_adds_replaces_and_removes_loops(editor):
         editor.delete_loop((90, 70))
     editor.undo().exclude((80, 60), (110, 60), (110, 90), (80, 90))
     assert diameters() == []
+
+
+def test_a_file_of_corrections_repeats_those_of_loops(editor, tmp_path):
+    maps, path = editor._measurement._maps, tmp_path / "edits.json"
+    corrected = maps.edit(path).loop(*DRAWN).delete_loop((90, 70)).lines
+    assert json.loads(path.read_text("utf-8"))["version"] == 11
+    assert np.array_equal(maps.edit(path).lines.loops, corrected.loops)
 
 
 def test_files_keep_the_loops(editor, tmp_path):

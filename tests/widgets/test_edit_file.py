@@ -119,7 +119,7 @@ def test_a_file_of_version_1_says_what_it_assumes_until_it_has_its_lines(detecte
         editor = lines.edit(pair, path)
     assert editor.lines.n_lines == lines.n_lines - 1
     editor.cut(middle(lines, 1))
-    assert json.loads(path.read_text())["version"] == 10
+    assert json.loads(path.read_text())["version"] == 11
 
 
 @pytest.mark.parametrize("content", [b"", b"\r\n", b"\xef\xbb\xbf", " \n".encode("utf-16")])

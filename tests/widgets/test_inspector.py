@@ -326,7 +326,7 @@ def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path
 @pytest.mark.slow
 def test_the_file_repeats_corrections_and_the_refinement(scan, lines, refined, longest):
     first, path, foil = refined.editor.select(longest), refined.path, refined.foil
-    assert json.loads(path.read_text())["version"] == 10
+    assert json.loads(path.read_text())["version"] == 11
     assert first.lines.metadata.Stereo.edits == first.history[:-1]
     assert first._panel.proof.value[:4] == b"\x89PNG"
 

@@ -17,6 +17,7 @@ from hyperspy_stereo.files.companions import files_behind, fingerprint
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.projected.files import VERSION, read_archive
 from hyperspy_stereo.lines.projected.foil import Thickness
+from hyperspy_stereo.lines.projected.loop_finder import WEIGHTS as LOOP_WEIGHTS
 from hyperspy_stereo.lines.projected.roi_files import RoiFile
 from hyperspy_stereo.neural.dinov2 import MissingModelError, is_switched_off
 from hyperspy_stereo.runtime.cluster import active_client, as_finished, choose_reading_scheduler
@@ -156,7 +157,7 @@ class Measurer:
         files = files_behind(entry.file)
         files += [each for each in self.detection.values() if _is_file(each)]
         causes = [
-            repr([__version__, VERSION, is_switched_off(), sorted(self.detection)]),
+            repr([__version__, VERSION, LOOP_WEIGHTS, is_switched_off(), sorted(self.detection)]),
             repr([row.pixel, row.true_pixel, row.detector, row.frame, row.mode]),
             *(_as_hashable(self.detection[name]) for name in sorted(self.detection)),
             *(fingerprint(Path(file)) for file in files if _is_file(file)),

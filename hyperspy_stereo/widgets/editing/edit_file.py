@@ -27,8 +27,8 @@ FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
 # images and no results of their fits, 6 no verdicts, 7 no lines without depths, 8 no lines
 # that are set aside, and 9 no corrections of a single micrograph, no marks, polygons and
-# names in a series, and no points that register its images.
-VERSION = 10
+# names in a series, and no points that register its images. 10 could not delete a loop.
+VERSION = 11
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 

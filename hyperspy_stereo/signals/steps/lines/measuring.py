@@ -14,7 +14,6 @@ from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
-from hyperspy_stereo.lines.detection.loop_finder import find_loops
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
 from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
 from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
@@ -28,6 +27,7 @@ from hyperspy_stereo.lines.projected.length_errors import (
     assess_lines,
     measure_stray_contrast,
 )
+from hyperspy_stereo.lines.projected.loop_finder import find_loops
 from hyperspy_stereo.lines.projected.picture import Picture
 from hyperspy_stereo.runtime.doubt_records import doubts_of, drop_doubts, name_subject, write_record
 from hyperspy_stereo.runtime.doubts import Doubt, DoubtCode, report_doubts

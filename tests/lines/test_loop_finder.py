@@ -7,7 +7,7 @@ from scipy.spatial.distance import cdist
 
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.study_images import SIDE_PX, draw_loops, paint_foil, shade_damage
-from hyperspy_stereo.lines.detection.loop_finder import Candidates, choose_loops, find_loops
+from hyperspy_stereo.lines.projected.loop_finder import Candidates, choose_loops, find_loops
 
 OPEN, DASH = (0, 0, 20, 14, 0), (0, 0, 20, 5, 0)
 
