@@ -24,12 +24,12 @@ from benchmarks.detection.loop_scenes.painted import (
     paint_foil,
 )
 from benchmarks.detection.scenes.foil import bump
+from benchmarks.training.muon import Muon
 from hyperspy_stereo.lines.detection import features
 from hyperspy_stereo.lines.detection.network import normalised
 from hyperspy_stereo.lines.projected import loop_finder
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
 from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 
