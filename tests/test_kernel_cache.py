@@ -86,6 +86,12 @@ def test_an_empty_cache_is_filled_by_another_process(folder, monkeypatch):
     kernel_cache.fill_in_background("filler", kernel)
     assert kernel_cache._compilers == []
 
+    (index,) = folder.rglob("*.nbi")
+    index.write_bytes(b"")
+    kernel_cache.fill_in_background("filler", compiled()(double))
+    kernel_cache._wait_for_compilers()
+    assert (folder / "has_run").exists()
+
 
 @pytest.mark.slow
 def test_the_first_kernels_are_those_that_a_scan_needs():

@@ -41,13 +41,14 @@ from hyperspy_stereo.engines.multiview.polylines import Polylines
 from hyperspy_stereo.engines.multiview.reconstruction import PlacementError, reconstruct_geometry
 from hyperspy_stereo.engines.multiview.visibility.arrangement import reverse_sense
 from hyperspy_stereo.engines.multiview.visibility.candidates import tabulate_indices
-from hyperspy_stereo.engines.multiview.visibility.contrast_law import TERMS, ContrastLaw
 from hyperspy_stereo.engines.multiview.visibility.evidence import (
     CALIBRATION_FILE,
     CUES,
     FEATURES,
     SOURCES,
+    TERMS,
     Calibration,
+    ContrastLaw,
     Evidence,
     MeasuredField,
     weigh_cues,

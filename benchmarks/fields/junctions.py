@@ -5,7 +5,7 @@
 True nodes within 15 nm of each other are one junction, also if no image could resolve their arms.
 A reported junction finds one if it is within 15 nm sideways and 0.15 of the thickness in depth, and
 is false otherwise. Each development field is scored with weights that were fitted to the others.
-The weights from all fields are printed for `engines/multiview/junctions/probability.py`.
+The weights from all fields are printed for `engines/multiview/junctions/joining.py`.
 """
 
 from __future__ import annotations
@@ -30,8 +30,7 @@ from benchmarks.scans.line_scores import JUNCTION_RADIUS_NM, WHOLE_TOLERANCE
 from benchmarks.scans.series_scores import describe_verdicts, is_shared
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.engines.multiview.cameras import beam_directions
-from hyperspy_stereo.engines.multiview.junctions.joining import choose_sites
-from hyperspy_stereo.engines.multiview.junctions.probability import WEIGHTS, measure_cues
+from hyperspy_stereo.engines.multiview.junctions.joining import WEIGHTS, choose_sites, measure_cues
 from hyperspy_stereo.engines.multiview.junctions.sites import Site, find_sites, resolve_product
 from hyperspy_stereo.engines.multiview.polylines import Polylines
 from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors

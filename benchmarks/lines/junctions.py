@@ -18,8 +18,7 @@ from scipy.spatial import cKDTree
 from scipy.special import expit
 
 from benchmarks.lines.reflection_scenes import kept, simulated
-from hyperspy_stereo.crystallography.structure.junctions import WEIGHTS
-from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.nodes import WEIGHTS, find_skeleton
 
 JUNCTION_NM = 16.0
 EDGES = (0.0, 0.2, 0.5, 0.8, 1.0)

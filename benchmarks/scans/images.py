@@ -9,7 +9,7 @@ frozen     For each area of a half of `image_ground`, the figures of `series_sco
            and what prediction and warnings say of good and poor results. A refusal finds nothing.
 mistakes   What becomes of a reversed holder, two exchanged files, and an image of another area.
 calibrate  Fits `engines/joint_fit/result/image_calibration.json` on the development half.
-           second-opinion then prints the weights of `engines/joint_fit/result/second_opinion.py`.
+           second-opinion then prints the weights of `engines/joint_fit/result/segments.py`.
 speed      The processor time and the memory of six images of 72 x 72 px, and of ten times the area.
            With --against, also beside three scans of that size in an earlier checkout.
 

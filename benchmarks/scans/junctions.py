@@ -4,7 +4,7 @@
 
 It traces each scan of the first areas of the frozen `series_ground`, which are rich in junctions,
 and twelve of the `proving_ground`. With --fit it takes the development halves, and prints the
-`SCAN_WEIGHTS` of `crystallography.structure.junctions`.
+`SCAN_WEIGHTS` of `crystallography.structure.nodes`.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.metallurgy import glide
 from hyperspy_stereo.crystallography.metallurgy.dislocations import Pieces
-from hyperspy_stereo.crystallography.metallurgy.junction_names import CROSSING, UNNAMED
+from hyperspy_stereo.crystallography.metallurgy.tables import CROSSING, UNNAMED
 from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.polyline import arc_length

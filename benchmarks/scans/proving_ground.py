@@ -14,6 +14,7 @@ from pathlib import Path
 
 import numpy as np
 
+from benchmarks.specimens.microstructure import FEATURES, with_features
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Counter, Microscope, ScanNoise
@@ -24,7 +25,6 @@ from hyperspy_stereo.simulation.specimens.deformed import (
     usual_orientation,
     with_random_preparation,
 )
-from hyperspy_stereo.simulation.specimens.microstructure import FEATURES, with_features
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import to_scan_frame
 

@@ -14,6 +14,7 @@ from scipy.spatial.transform import Rotation
 
 from benchmarks.fields.ground import VOLTAGE_KV, Mounting, Plan, draw_empty_foil, trim_lines
 from benchmarks.fields.slip_field import PATCH_NM, fill_with_slip
+from benchmarks.specimens import microstructure
 from benchmarks.specimens.ion_milling import Curtains, with_ion_damage
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.image.inputs.modes import is_scanned
@@ -21,7 +22,6 @@ from hyperspy_stereo.simulation import Dislocation, Microscope
 from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.micrograph import simulate_micrograph
 from hyperspy_stereo.simulation.specimen import Boundary
-from hyperspy_stereo.simulation.specimens import microstructure
 from hyperspy_stereo.simulation.specimens.arrangements import tangle, threading_lines
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.simulation.specimens.double_tilt import Setting

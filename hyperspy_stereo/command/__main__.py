@@ -16,15 +16,21 @@ from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.command.console import print_line, print_warning, write_utf8
-from hyperspy_stereo.command.draft import write_draft
+from hyperspy_stereo.command.console import print_line, print_row, print_warning, write_utf8
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
+from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.runtime.garbage import seldom_collecting_garbage
 from hyperspy_stereo.runtime.parsing import StrictParser
-from hyperspy_stereo.series.reading.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
+from hyperspy_stereo.series.reading.sheets.notes_files import (
+    TABLE_NAMES,
+    find_notes,
+    is_folder,
+    is_table,
+    write_notes_table,
+)
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 DEMO_HELP = """\
@@ -160,7 +166,6 @@ def _batch(options: argparse.Namespace) -> int:
 
 
 def _study(options: argparse.Namespace) -> int:
-    from hyperspy_stereo.command.study import run_study
 
     return FAILED if run_study(options) else 0
 
@@ -254,6 +259,64 @@ def _parser() -> argparse.ArgumentParser:
         folder = Path("demo" if command is demo else "results")
         command.add_argument("--out", type=Path, default=folder, help="folder for the results")
     return parser
+
+
+def write_draft(folder: Path, table: Path) -> None:
+    """Write a new `table` with all that the files of a folder state."""
+    from hyperspy_stereo.lines.series.names import list_images, name_image
+    from hyperspy_stereo.series.reading.logbook.drafting import draft_notes
+
+    if not is_table(table):
+        raise ValueError(f"--notes is {table}; the name of a new table must end in .csv or .xlsx.")
+    rows = draft_notes(folder)
+    write_notes_table(rows, table)
+    n_patterns = len({row.pattern for row in rows} - {None})
+    print_row("wrote", f"{table}, with {len(rows)} images and {n_patterns} patterns")
+
+    names = [name_image(index, [row.place]) for index, row in enumerate(rows)]
+    gaps = {
+        "alpha": [row.alpha is None for row in rows],
+        "beta, if the holder has one": [row.beta is None for row in rows],
+        "pixel size": [row.pixel is None for row in rows],
+        "energy": [not any(row.beam_energy for row in rows)] * len(rows),
+        "pattern, or g and g azimuth": [row.pattern is None for row in rows],
+    }
+    for columns, is_empty in gaps.items():
+        if any(is_empty):
+            print_row("missing", f"{columns}: for {list_images(names, is_empty)}")
+    print_line(
+        "\nCheck and complete the table, and delete the rows of other areas. Then repeat this "
+        "command, with --crystal."
+    )
+
+
+def run_study(options: argparse.Namespace) -> int:
+    """Measure a study, write its files, and return how many images have no density."""
+    from hyperspy_stereo.series.study.documents import list_doubts, list_figures
+    from hyperspy_stereo.series.study.opening import measure_study
+
+    out = Path(options.out)
+    out.mkdir(parents=True, exist_ok=True)
+    with client_of(options.scheduler, options.workers):
+        study = measure_study(
+            options.images,
+            thickness=_read_length(options.thickness),
+            thickness_error=_read_length(options.thickness_error),
+            crystal=options.crystal,
+            corrections=options.corrections,
+            cache=out / "images",
+        )
+    for name, text in list_figures(study):
+        print_line(f"{name}: {text}")
+    for text in list_doubts(study._images, with_omissions=False):  # those have warned
+        print_line(text)
+    study.save(out / "study.xlsx")
+    print_line(f"Open {study.report(out / 'study.html')} in a browser.")
+    return int(study.images().density.isna().sum())
+
+
+def _read_length(text: str | None) -> str | None:
+    return f"{text} nm" if text and text[-1].isdigit() else text
 
 
 if __name__ == "__main__":

@@ -3,31 +3,29 @@
 from __future__ import annotations
 
 import csv
+import hashlib
 import io
+import json
+import os
 import re
 import sys
 import unicodedata
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.command.console import print_line
+from hyperspy_stereo._version import __version__
+from hyperspy_stereo.command.console import print_line, print_warning
 from hyperspy_stereo.command.job import Job, reconstruct
-from hyperspy_stereo.command.job_table import SURPLUS, read_job_table
 from hyperspy_stereo.command.outputs import (
     RECEIPT,
+    RESULT_FILES,
     check_folder,
     is_among,
     remove_results,
     write_result,
-)
-from hyperspy_stereo.command.receipt import (
-    earlier_summary,
-    missing_files,
-    signature_of,
-    write_receipt,
 )
 from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.files import kinds
@@ -35,6 +33,13 @@ from hyperspy_stereo.files.tables import as_text_cell
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.runtime.cluster import as_finished
 from hyperspy_stereo.runtime.doubts import collect_doubts
+from hyperspy_stereo.series.reading.sheets.spreadsheet import (
+    SEPARATORS,
+    check_quotes,
+    numbered_rows,
+    stripped,
+    table_text,
+)
 
 SUMMARY = "summary.csv"
 SUMMARY_COLUMNS = (
@@ -47,6 +52,9 @@ MAX_NAME_LENGTH = 80
 WINDOWS_DEVICE = re.compile(r"(con|prn|aux|nul|com\d|lpt\d)(\..*)?", re.IGNORECASE)
 
 Row = dict[str, Any]  # of the summary
+COLUMNS = ("name", *(field.name for field in fields(Job)))
+FILE_SUFFIX = re.compile(r"\.[a-z]\w{1,4}$", re.IGNORECASE)
+SURPLUS = "surplus"  # key for the cells of a row that have no column
 
 
 @dataclass(frozen=True)
@@ -226,3 +234,118 @@ def _cell(value: Any) -> Any:
     if isinstance(value, float):
         return "" if value != value else f"{value:.6g}"
     return as_text_cell(" | ".join(value) if isinstance(value, list) else str(value))
+
+
+def read_job_table(path: Path) -> list[dict[str, str]]:
+    """Return the cells of each row by the name of their column."""
+    text = table_text(path, "jobs")
+    for separator in SEPARATORS:
+        rows = [cells for _, cells in numbered_rows(text, separator)]
+        for number, row in enumerate(rows):
+            if row[0].startswith("#") and row[0] != "#":  # "#" alone heads a column of numbers
+                continue
+            names = [_column_name(cell) for cell in row]
+            if "scan" in names or {"left", "right"} <= set(names):
+                check_quotes(path, rows[number + 1 :], separator, len(names))
+                return _records(path, names, rows[number + 1 :])
+    raise ValueError(
+        f"{path.name} has no row with the names of the columns: it needs left, right and angle for "
+        "pairs, or scan and alpha for scans."
+    )
+
+
+def _column_name(cell: str) -> str:
+    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
+
+
+def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[str, str]]:
+    if "alpha" not in names:
+        names = ["alpha" if name == "convergence_angle" else name for name in names]
+    if twice := [name for name in COLUMNS if names.count(name) > 1]:
+        raise ValueError(f"{path.name} has the column {twice[0]!r} twice: remove one.")
+    if unknown := [name for name in names if name and name not in COLUMNS]:
+        print_warning(
+            f"the columns {', '.join(unknown)} are not used. Known are: {', '.join(COLUMNS)}."
+        )
+    records = []
+    for cells in rows:
+        row = [stripped(cell) for cell in cells]
+        record = {name: cell for name, cell in zip(names, row, strict=False) if name in COLUMNS}
+        if row[0].startswith("#") and not _names_a_file(record, path.parent):
+            print_warning(f"this row is skipped as a comment: {', '.join(filter(None, row))}")
+            continue
+        if any(row[len(names) :]):
+            record[SURPLUS] = ", ".join(row[len(names) :])
+        records.append(record)
+    if not records:
+        raise ValueError(f"{path.name} has no jobs below the names of its columns.")
+    return records
+
+
+def _names_a_file(record: dict[str, str], folder: Path) -> bool:
+    """Return whether a row that begins with # is a job, such as that of the sample "#3"."""
+    name = record.get("scan") or record.get("left") or ""
+    if name.startswith("#"):  # or the row is switched off
+        return os.path.exists(folder / name)  # noqa: PTH110 (a long comment is no error here)
+    return bool(FILE_SUFFIX.search(name))
+
+
+def signature_of(job: Job, folder: Path) -> dict[str, str]:
+    """Return all that the results in `folder` depend on: version, settings and files."""
+    signature = {"version": __version__}
+    for name, value in vars(job).items():
+        if isinstance(value, Path):
+            signature[name] = f"{_seen_from(folder, value)}, {_digest(value)}"
+        elif value is not None:
+            signature[name] = str(value)
+    return signature
+
+
+def write_receipt(folder: Path, signature: dict[str, str], summary: dict[str, Any]) -> None:
+    """Mark a folder as finished."""
+    write_file(folder / RECEIPT, json.dumps({"job": signature, "summary": summary}, indent=1))
+
+
+def missing_files(job: Job) -> list[str]:
+    """Return the names of the settings of a job whose files are not there."""
+    from hyperspy_stereo.files.companions import files_behind
+
+    paths = {name: value for name, value in vars(job).items() if isinstance(value, Path)}
+    return [name for name, path in paths.items() if not path.exists() and not files_behind(path)]
+
+
+def earlier_summary(
+    folder: Path, signature: dict[str, str], missing: Sequence[str] = ()
+) -> dict[str, Any] | None:
+    """Return the key figures in a folder, if it has all results of a job with this signature.
+
+    Of `missing` files only the names are compared, and then any version will do: the job could not
+    be run again.
+    """
+
+    def comparable(job: dict[str, str]) -> dict[str, str]:
+        names = {name: job.get(name, "").rpartition(", ")[0] for name in missing}
+        return job | names | ({"version": ""} if missing else {})
+
+    try:
+        receipt = json.loads((folder / RECEIPT).read_text(encoding="utf-8"))
+        is_whole = all((folder / name).is_file() for name in RESULT_FILES)
+        is_same = comparable(receipt["job"]) == comparable(signature)
+        return receipt["summary"] if is_whole and is_same else None
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
+        return None
+
+
+def _seen_from(folder: Path, path: Path) -> str:
+    """Return a relative path, so that data and results can be moved together."""
+    try:
+        return Path(os.path.relpath(path, folder)).as_posix()
+    except ValueError:  # on another drive of Windows
+        return path.as_posix()
+
+
+def _digest(name: Path) -> str:
+    from hyperspy_stereo.files.companions import files_behind, fingerprint
+
+    states = [f"{_seen_from(name.parent, file)} {fingerprint(file)}" for file in files_behind(name)]
+    return hashlib.sha256(os.fsencode("\n".join(states))).hexdigest()

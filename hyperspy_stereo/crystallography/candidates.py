@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.decision import decide
 from hyperspy_stereo.crystallography.likelihood import (
     Candidate,
     Sighting,
@@ -32,9 +32,10 @@ LATERAL_TOLERANCE_PX = 2.0
 # That a line is in the network is all that one reflection says of its visibility.
 DETECTED = Sighting(length=np.inf, detected=1.0, contrast=np.nan, detector="none")
 COLUMNS = (
-    *("line", "candidate", "kind", "decided_by", "left", "g.b", "angle", "angle_error"),
-    *("candidates", "told by"),
+    *("line", "candidate", "kind", "decided_by", "left"),
+    *("g.b", "angle", "angle_error", "candidates"),
 )
+MIN_PROBABILITY = 0.95
 
 
 def burgers_candidates(
@@ -62,8 +63,8 @@ def burgers_candidates(
         One row for each line: ``line``; ``candidate`` such as "1/2[1-10]", or "several", or "" if
         none is visible; its ``kind``; ``decided_by``: "g", "plane" or ""; ``left``, how many
         remain; ``g.b``; ``angle`` to the line and ``angle_error`` in degrees (0 is a screw), NaN
-        without one candidate; ``candidates``, those that remain, likeliest first; ``told by``, the
-        older name of ``decided_by``. Of b and -b, which one g does not distinguish, one is given.
+        without one candidate; ``candidates``, those that remain, likeliest first. Of b and -b,
+        which one g does not distinguish, one is given.
 
     Raises
     ------
@@ -111,7 +112,6 @@ def burgers_candidates(
             row |= {"candidate": left.burgers.iloc[0], "decided_by": by}
             row |= left.iloc[0][["g.b", "angle", "angle_error"]].to_dict()
     chosen = pd.DataFrame(rows, columns=COLUMNS)
-    chosen["told by"] = chosen.decided_by
     chosen.attrs.update(table.attrs)
     return chosen
 
@@ -148,3 +148,40 @@ def line_labels(lines: CrystalLines) -> list[str]:
     for row in burgers_candidates(lines).itertuples():
         labels[row.line] = row.candidate or NONE
     return labels
+
+
+# The one rule by which a Burgers vector is determined, from a table of evidence. The table has an
+# entry for each source: "energy", "visibility", "glide plane", "conservation" or "contrast". An
+# entry is an array (lines, candidates) of likelihoods, in any scale for each line.
+
+
+@dataclass(frozen=True, eq=False)
+class Decision:
+    """The `probability` (lines, candidates) of each Burgers vector, and what follows from it."""
+
+    probability: np.ndarray
+
+    @property
+    def is_determined(self) -> np.ndarray:
+        """Whether the likeliest candidate of each line has at least `MIN_PROBABILITY`."""
+        return self.probability.max(axis=1) >= MIN_PROBABILITY
+
+    def remaining(self, line: int) -> np.ndarray:
+        """Return the likeliest candidates that together have `MIN_PROBABILITY`, with their ties."""
+        order = np.argsort(-self.probability[line].round(3), kind="stable")
+        ranked = self.probability[line, order]
+        last = ranked[: np.searchsorted(ranked.cumsum(), MIN_PROBABILITY) + 1].min()
+        return order[ranked >= last * (1 - 1e-6)]
+
+
+def decide(evidence: Mapping[str, np.ndarray]) -> Decision:
+    """Combine the likelihoods of independent sources by Bayes' rule.
+
+    Examples
+    --------
+    >>> evidence = {"visibility": [[1, 1, 0.04]], "glide plane": [[30, 0.1, 0.1]]}
+    >>> decide(evidence).remaining(0).tolist()
+    [0]
+    """
+    product = np.prod(list(evidence.values()), axis=0)
+    return Decision(product / product.sum(axis=1, keepdims=True))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import xml.etree.ElementTree as ET
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -25,12 +26,13 @@ from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.points import as_shape, check_thickness
 from hyperspy_stereo.particles.profile import OUTLINE
-from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.provenance import record_from_text
+from hyperspy_stereo.runtime.units import METRES
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.particles.cloud import ParticleCloud
-
 
 SUFFIXES = (".csv", ".vtp", ".xyz")
 FORMAT = "hyperspy_stereo particle cloud"
@@ -52,6 +54,9 @@ COLUMNS = (
     "sigma_radius",
     *OUTLINE,
 )
+UNKNOWN_ELEMENT = "X"
+SYMBOL = re.compile(r"[A-Z][a-z]{0,2}")
+UNCALIBRATED = "not calibrated"
 
 
 def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -> Path:
@@ -168,3 +173,32 @@ def _vtp(rows: np.ndarray, meta: dict[str, Any]) -> str:
     append_array(verts, "connectivity", np.arange(len(rows), dtype=np.int64))
     append_array(verts, "offsets", np.arange(1, len(rows) + 1, dtype=np.int64))
     return document_text(root)
+
+
+def xyz_text(points: np.ndarray, units: str, element: object, title: str, name: str) -> str:
+    """Return the text of the file `name`: `points` (N, 3) in Angstrom, if `units` is a length."""
+    if units in METRES:
+        points, unit = points * (METRES[units] / METRES["Angstrom"]), "Angstrom"
+    else:
+        unit = f"{' '.join(units.split())}, {UNCALIBRATED}"
+        report_doubt(
+            f"{name} contains positions in {units}, which viewers take for Angstrom: give the "
+            "views a pixel size for the right scale.",
+            CalibrationWarning,
+        )
+    symbol = element if SYMBOL.fullmatch(str(element)) else UNKNOWN_ELEMENT
+    rows = [f"{symbol} {x:.4f} {y:.4f} {z:.4f}" for x, y, z in points]
+    return "\n".join([str(len(points)), f"{title}, {unit}", *rows]) + "\n"
+
+
+def read_xyz(path: Path) -> tuple[np.ndarray, str, str | None]:
+    """Return the points (N, 3) of a file, their unit, and their element if they have one."""
+    text = path.read_text(encoding="utf-8-sig")
+    count, comment, *lines = text.rstrip().split("\n")
+    if len(lines) != int(count) or not text.endswith("\n"):
+        raise ValueError(f"it announces {int(count)} rows, and ends in row {len(lines)}")
+    rows = [line.split() for line in lines]
+    points = np.array([row[1:4] for row in rows], float).reshape(len(rows), 3)
+    symbols = {row[0] for row in rows}
+    element = symbols.pop() if len(symbols) == 1 and UNKNOWN_ELEMENT not in symbols else None
+    return points, "px" if comment.strip().endswith(UNCALIBRATED) else "Å", element

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import warnings
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -30,8 +31,15 @@ class KernelCache(FunctionCache):
     def load_overload(self, *args: Any) -> Any:
         """Return the kept machine code, or None."""
         _wait_for_compilers()
+        return self._read(super().load_overload, *args)
+
+    def has_code(self) -> bool:
+        """Return whether any machine code is kept."""
+        return bool(self._read(self._cache_file._load_index))
+
+    def _read(self, load: Callable[..., Any], *args: Any) -> Any:
         try:
-            return super().load_overload(*args)
+            return load(*args)
         except Exception:  # unpickling a damaged file can fail in any way
             with suppress(OSError):
                 self.flush()
@@ -78,7 +86,7 @@ def fill_in_background(module: str, last_kernel: Any) -> None:
     if CPU_COUNT < 2 or not _is_plain_python():
         return
     with suppress(OSError, AttributeError):  # no folder takes it, or there is no such cache
-        if last_kernel._cache._cache_file._load_index():
+        if last_kernel._cache.has_code():
             return
         with tempfile.TemporaryFile(dir=last_kernel._cache.cache_path) as probe:
             probe.write(bytes(PROBE_BYTES))

@@ -4,8 +4,6 @@ from .dead_pixels import dead_for_moving_masks as dead_for_moving_masks
 from .dead_pixels import describe_lost_frames as describe_lost_frames
 from .dead_pixels import find_dead_pixels as find_dead_pixels
 from .dead_pixels import lost_frames as lost_frames
-from .dead_pixels import odd_for_moving_masks as odd_for_moving_masks
-from .dead_pixels import odd_pixels as odd_pixels
 from .dead_pixels import without_lost_frames as without_lost_frames
 from .descan import ScanParts as ScanParts
 from .descan import fit_descan as fit_descan

@@ -205,7 +205,3 @@ def describe_lost_frames(lost: np.ndarray) -> str:
 def listed(items: list) -> str:
     """The first three items, for a message."""
     return ", ".join(str(item) for item in items[:3]) + (" ..." if len(items) > 3 else "")
-
-
-# Their names in earlier versions.
-odd_pixels, odd_for_moving_masks = find_dead_pixels, dead_for_moving_masks

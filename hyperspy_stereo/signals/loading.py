@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.axes import (
     is_reciprocal,
     patterns_first,
@@ -18,6 +20,7 @@ from hyperspy_stereo.files.axes import (
 from hyperspy_stereo.files.companions import list_files
 from hyperspy_stereo.files.kinds import contains_plain_arrays
 from hyperspy_stereo.files.merlin import load_mib
+from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.readers.hyperspy_readers import (
     PICTURES,
     SCAN_TYPE,
@@ -29,12 +32,12 @@ from hyperspy_stereo.files.readers.hyperspy_readers import (
 from hyperspy_stereo.runtime.doubt_records import records_doubts
 from hyperspy_stereo.runtime.provenance import name_sources, source_files
 from hyperspy_stereo.runtime.units import METRES
-from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 
 MAX_COMPARED_FILES = 100  # more files whose first has no pixel size are patterns or frames
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
 MIB_ARGUMENTS = {"first_frame", "last_frame", "chunks"}
+RESULT_SUFFIXES = (".csv", ".vtp", ".npz", ".xyz", ".ca", ".data", ".json", ".safetensors", ".html")
 
 
 @records_doubts("load")
@@ -130,7 +133,7 @@ def _is_micrograph(loaded: Any) -> bool:
 def _are_separate(paths: list[Path], reader_arguments: dict) -> bool:
     """Return whether files contain results, or images that differ in their pixel size."""
     first = paths[0]
-    if first.suffix.lower() in result_files.SUFFIXES:
+    if first.suffix.lower() in RESULT_SUFFIXES:
         return not contains_plain_arrays(first)
     if first.suffix.lower() in {".mib", *PICTURES}:  # which state no pixel size
         return False
@@ -165,9 +168,9 @@ def _load(
                 f"{navigation_shape!r}."
             )
         shape = (sides[0], sides[1])
-    is_result = path.suffix.lower() in result_files.SUFFIXES and not reader_arguments
+    is_result = path.suffix.lower() in RESULT_SUFFIXES and not reader_arguments
     if len(paths) == 1 and is_result and not contains_plain_arrays(path):
-        return result_files.load_result_file(path)
+        return load_result_file(path)
     if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
     signal, shape = read_signal(paths, shape, lazy, reader_arguments)
@@ -183,3 +186,54 @@ def _load(
     if signal.axes_manager.navigation_dimension >= (1 if of_patterns else 2):
         signal.set_signal_type(SCAN_TYPE)
     return signal
+
+
+def load_result_file(path: Path) -> Any:
+    """Return the network, cloud, g(r) or weights in a file with one of `RESULT_SUFFIXES`."""
+    from hyperspy_stereo.particles import cloud_files
+    from hyperspy_stereo.particles.cloud import ParticleCloud
+    from hyperspy_stereo.particles.distribution import distribution_file
+    from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
+    from hyperspy_stereo.signals.results.projected import ProjectedLines
+
+    suffix = path.suffix.lower()
+    if suffix == ".html":
+        raise ValueError(
+            f"{path.name} is a page to look at: open it in a browser. To load a result again, keep "
+            'it by save("name.vtp").'
+        )
+    if suffix == ".safetensors" or (suffix == ".json" and _describes_weights(path)):
+        raise ValueError(
+            f"{path.name} belongs to the weights of a neural network: give them to the step that "
+            f"uses them, detect_dislocations(weights={path.with_suffix('.safetensors').name!r})."
+        )
+    if suffix == ".json":
+        from hyperspy_stereo.topology.weights import load_weights
+
+        return load_weights(path)
+    if kinds.PROJECTED_LINES.is_in(path):
+        return ProjectedLines.load(path)
+    description = _description(path)
+    if suffix == ".xyz" or cloud_files.FORMAT in description:
+        return ParticleCloud.load(path)
+    if description.startswith(distribution_file.START) or distribution_file.FORMAT in description:
+        return distribution_file.load_distribution(RadialDistribution, path)
+    return DislocationNetwork.load(path)
+
+
+def _describes_weights(path: Path) -> bool:
+    return path.with_suffix(".safetensors").exists()
+
+
+def _description(path: Path) -> str:
+    """Return what a ``.csv`` or ``.vtp`` file says of its format; of others, nothing."""
+    from hyperspy_stereo.files.text_table import decoded
+    from hyperspy_stereo.files.vtp import read_document, read_metadata
+
+    with whole_file(path, "file of a result"):
+        if path.suffix.lower() == ".vtp":
+            return str(json.loads(read_metadata(read_document(path)))["format"])
+        if path.suffix.lower() == ".csv":
+            return decoded(path.read_bytes())
+    return ""

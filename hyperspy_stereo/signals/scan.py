@@ -13,7 +13,6 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.crystal.library_kernels import import_eager_modules
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.lines.matching.limits import check_line_limits
 from hyperspy_stereo.lines.record.scan_summary import scan_overview
@@ -71,7 +70,6 @@ if TYPE_CHECKING:
 with warnings.catch_warnings(), announce("Importing pyxem"):
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
-    import_eager_modules()
     from pyxem.signals import ElectronDiffraction2D
     from pyxem.utils.calibration import Calibration
 

@@ -10,10 +10,10 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import CalibrationWarning, DislocationNetwork, load
-from hyperspy_stereo.command import batch, receipt, workers
+from hyperspy_stereo.command import batch, workers
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.command.batch import read_job_table
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.command.outputs import RESULT_FILES, Result, write_result
 from hyperspy_stereo.files.companions import files_behind
 from hyperspy_stereo.files.writing import write_file
@@ -118,7 +118,7 @@ def test_results_are_kept_when_moved_but_not_by_another_version(tmp_path, monkey
     monkeypatch.chdir(shutil.copytree(tmp_path / "here", tmp_path / "there"))
     run("scan", "a.dat")
     assert "1 done before" in capsys.readouterr().out
-    monkeypatch.setattr(receipt, "__version__", "99")
+    monkeypatch.setattr(batch, "__version__", "99")
     run("scan", "a.dat")
     assert "0 done before" in capsys.readouterr().out
 
@@ -193,10 +193,10 @@ def test_the_file_of_a_crystal_lies_beside_the_table_and_counts_by_its_content()
         "azimuth": "0",
     }
     job = Job.of_texts(texts, Path("day"))
-    before = receipt.signature_of(job, Path("out").absolute())
+    before = batch.signature_of(job, Path("out").absolute())
     write_scan("day/alloy.cif", "aluminium")
     assert job.crystal.is_file()
-    assert receipt.signature_of(job, Path("out").absolute()) != before
+    assert batch.signature_of(job, Path("out").absolute()) != before
 
 
 def test_indices_may_begin_with_a_minus_and_volts_are_refused_at_once(capsys):

@@ -13,8 +13,8 @@ from tifffile import imwrite
 
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, load
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.command.batch import read_job_table
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.command.outputs import save_figure
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan

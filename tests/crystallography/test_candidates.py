@@ -116,7 +116,7 @@ def test_the_plane_excludes_vectors_that_do_not_glide_in_it():
     first /= np.linalg.norm(first)
     loop = in_plane(first, np.cross(normal, first), 150.0)
     row = burgers_candidates(network([loop], 0.5).in_crystal(foil), "1/2<111>").loc[0]
-    assert row.candidate == "1/2[11-1]" and row["told by"] == "plane"
+    assert row.candidate == "1/2[11-1]" and row.decided_by == "plane"
 
 
 def test_a_line_that_leaves_every_plane_is_not_decided():

@@ -2,7 +2,7 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.engines.light_field.focal_stack.boundaries import is_boundary
+from hyperspy_stereo.engines.light_field.focal_stack.rules import is_boundary
 
 Y, X = np.mgrid[:100, :100]
 ROWS = np.sin(np.arange(16))[:, None, None]

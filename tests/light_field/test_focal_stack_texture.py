@@ -5,7 +5,7 @@ import pytest
 from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
-from hyperspy_stereo.engines.light_field.focal_stack.texture import is_texture
+from hyperspy_stereo.engines.light_field.focal_stack.rules import is_texture
 from hyperspy_stereo.simulation import simulate_scan
 
 PATH = np.column_stack([np.arange(5.0, 35), np.full(30, 16.0)])

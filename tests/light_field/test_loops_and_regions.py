@@ -9,7 +9,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.engines.light_field import cores as channels
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
-from hyperspy_stereo.engines.light_field.record.findings import findings_of, warnings_for
+from hyperspy_stereo.engines.light_field.record.traced_record import findings_of, warnings_for
 from hyperspy_stereo.geometry.views import ViewGeometry
 
 SIDE, ANGLE = 48, 50.0

@@ -9,7 +9,7 @@ from hyperspy_stereo.engines.light_field.segments import apertures
 from hyperspy_stereo.engines.light_field.segments.apertures import even_sectors
 from hyperspy_stereo.engines.light_field.segments.focusing import Segments, focus_segments
 from hyperspy_stereo.engines.light_field.segments.rows import estimate_light_field
-from hyperspy_stereo.scan.segments.sectors import sector_angles
+from hyperspy_stereo.scan.segments.layout import sector_angles
 
 SIDE, ANGLE, ELECTRONS = 96, 45.0, 40_000
 SECTORS = even_sectors((4, 4)) + np.array([20, 0, 0, 0])

@@ -66,7 +66,7 @@ def test_network_of_wide_lines(views, tmp_path):
     assert np.median(np.abs(lines.points[steep, 2] - depth)) < 3
     ends = [np.hypot(*(line[0] - line[-1])[:2]) for line in lines.lines]
     assert min(ends) < 2.5  # the ring is closed
-    assert lines.fit.joined == 3
+    assert lines.fit.binning == 3
     assert np.nanstd(residual_maps(lines.fit, images, pair.incidence)) < 1.5
     again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
     maps = [residual_maps(each.fit, images, pair.incidence) for each in (lines, again)]
@@ -90,7 +90,7 @@ def test_the_fit_of_wide_lines_bears_dead_pixels(views):
     lines = DislocationMap.from_masks(masks, pair).reconstruct(refine=None)
     holed = np.where(np.random.default_rng(2).random(images.shape) < 0.005, np.nan, images)
     whole, fitted = (lines.refine(each, pair.incidence) for each in (images, holed))
-    assert fitted.fit.joined == 3
+    assert fitted.fit.binning == 3
     assert np.concatenate(fitted.fit.fitted).mean() > 0.95
     steep = lines.sigma < 5
     assert np.median(np.abs(fitted.points - whole.points)[steep, 2]) < 1
@@ -113,7 +113,7 @@ def test_errors_of_views_are_in_px_of_the_full_views():
     size = np.full(7 * len(t), 20.0)
     lines = DislocationNetwork(np.concatenate(at), index, size, size / 20)
     fit = lines.refine(images, theta).fit  # without incidence or size of its own
-    assert fit.joined > 1
+    assert fit.binning > 1
     shift = fit.view_errors.values[1] - fit.view_errors.values[[0, 2]].mean(axis=0)
     assert shift[1] == pytest.approx(2.0, abs=0.3)
     assert fit.view_errors.determined[1, 1]

@@ -8,7 +8,7 @@ from scipy import ndimage
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.image.straight_lines import on_long_straight_lines
 from hyperspy_stereo.lines.detected_views import DetectedViews
-from hyperspy_stereo.lines.matching.boundary_lines import without_boundaries
+from hyperspy_stereo.lines.matching.reconstruction import without_boundaries
 
 SIDE = 400
 ALONG_X, ALONG_Y = [[50, 0], [-50, 0]], [[0, 50], [0, -50]]

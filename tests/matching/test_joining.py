@@ -3,7 +3,7 @@
 import numpy as np
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.lines.matching.joining import with_whole_lines
+from hyperspy_stereo.lines.matching.reconstruction import with_whole_lines
 
 
 def network(*lines):

@@ -7,9 +7,11 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.geometry.views import incidence_pair
 from hyperspy_stereo.lines.detected_views import DetectedViews
 from hyperspy_stereo.lines.matches import ViewPoints
-from hyperspy_stereo.lines.matching.boundary_lines import without_boundaries
-from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches
 from hyperspy_stereo.lines.matching.neighbours import neighbour_costs
+from hyperspy_stereo.lines.matching.reconstruction import (
+    with_doubtful_stretches,
+    without_boundaries,
+)
 from hyperspy_stereo.lines.tracing import build_chains
 
 

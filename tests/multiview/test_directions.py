@@ -11,7 +11,7 @@ from hyperspy_stereo.engines.multiview.geometry import Geometry
 from hyperspy_stereo.engines.multiview.notes.from_patterns import IndexedNotes
 from hyperspy_stereo.engines.multiview.notes.holder import axis_difference
 from hyperspy_stereo.engines.multiview.posing.axis import AxisFit
-from hyperspy_stereo.series.micrographs import placing
+from hyperspy_stereo.series.micrographs import fitting
 from hyperspy_stereo.series.micrographs.directions import DirectionFinder
 from tests.series.noted_routes import misorientation, route
 
@@ -130,15 +130,15 @@ def test_the_traced_lines_tell_mirrored_notes_where_the_axis_is_unsure(
         geometry.images = geometry.notes_of = np.arange(len(NOTES))
         return geometry
 
-    monkeypatch.setattr(placing, "reconstruct_geometry", trace)
+    monkeypatch.setattr(fitting, "reconstruct_geometry", trace)
     gain_by_coverage = dict(zip((0.8, coverage), gains, strict=True))
     monkeypatch.setattr(
-        placing.Attempt, "measure_gain", lambda attempt: (gain_by_coverage[attempt.coverage], 0.1)
+        fitting.Attempt, "measure_gain", lambda attempt: (gain_by_coverage[attempt.coverage], 0.1)
     )
-    monkeypatch.setattr(placing, "measure_axis_error", lambda _: 0.0)
-    monkeypatch.setattr(placing, "replace", lambda geometry, **_: geometry)
+    monkeypatch.setattr(fitting, "measure_axis_error", lambda _: 0.0)
+    monkeypatch.setattr(fitting, "replace", lambda geometry, **_: geometry)
     unsure = replace(unsure, detect=lambda: None)
-    directions = placing.place_series(unsure, unsure.find(), None, print).directions
+    directions = fitting.place_series(unsure, unsure.find(), None, print).directions
     assert directions.notes.axis.is_near(NOTES.axis, 1) == is_corrected
     assert words in " ".join(directions.remarks)
     assert bool(directions.remarks) == bool(words)

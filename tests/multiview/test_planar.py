@@ -4,8 +4,7 @@ import numpy as np
 import pytest
 from scipy import ndimage
 
-from hyperspy_stereo.engines.multiview.planar.chains import cut_chain
-from hyperspy_stereo.engines.multiview.planar.following import Follower, collect_tracks
+from hyperspy_stereo.engines.multiview.planar.following import Follower, collect_tracks, cut_chain
 from hyperspy_stereo.engines.multiview.polylines import Polylines, resample
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.appearance import Appearance, measure_appearance

@@ -7,10 +7,9 @@ from hyperspy_stereo import reconstruct_series
 from hyperspy_stereo.engines.multiview.cameras import project
 from hyperspy_stereo.engines.multiview.overlay.marks import Marks
 from hyperspy_stereo.engines.multiview.polylines import Polylines
-from hyperspy_stereo.engines.multiview.posing.placing import place_views
-from hyperspy_stereo.engines.multiview.posing.proving import fits_marks
+from hyperspy_stereo.engines.multiview.posing.placing import fits_marks, place_views
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
-from hyperspy_stereo.engines.multiview.visibility.faint_areas import (
+from hyperspy_stereo.engines.multiview.visibility.judging import (
     find_drowning_areas,
     find_faint_areas,
     list_neighbours,

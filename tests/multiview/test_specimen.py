@@ -14,13 +14,15 @@ from hyperspy_stereo.engines.multiview.posing.placing import Placement
 from hyperspy_stereo.engines.multiview.reconstruction import describe_geometry
 from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.engines.multiview.specimen.habits import Habits
-from hyperspy_stereo.engines.multiview.specimen.meshes import drop_meshes
 from hyperspy_stereo.engines.multiview.specimen.ring_evidence import Cues, rate_rings
 from hyperspy_stereo.engines.multiview.specimen.rings import Ring, fit_rings
-from hyperspy_stereo.engines.multiview.specimen.seams import find_seams
 from hyperspy_stereo.engines.multiview.specimen.sheets import find_sheets
 from hyperspy_stereo.engines.multiview.specimen.sorting import Suspicion, sort_lines
-from hyperspy_stereo.engines.multiview.specimen.survey import list_fault_normals
+from hyperspy_stereo.engines.multiview.specimen.survey import (
+    drop_meshes,
+    find_seams,
+    list_fault_normals,
+)
 from hyperspy_stereo.lines.detection.features import Ellipses, decode_shapes, encode_shapes
 from hyperspy_stereo.lines.series.findings import Finding, Kind, Role
 from hyperspy_stereo.lines.series.open_signs import match_up_to_sign

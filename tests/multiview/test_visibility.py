@@ -17,8 +17,8 @@ from hyperspy_stereo.engines.multiview.polylines import Polylines, normalise, re
 from hyperspy_stereo.engines.multiview.slab import Slab
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility import arrangement
+from hyperspy_stereo.engines.multiview.visibility.evidence import measure_agreement
 from hyperspy_stereo.engines.multiview.visibility.naming import name_vectors
-from hyperspy_stereo.engines.multiview.visibility.sides import measure_agreement
 from hyperspy_stereo.engines.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
 

@@ -8,8 +8,7 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo import ParticleMap, StereoPair
 from hyperspy_stereo.particles.detection.masks import measure_masks
-from hyperspy_stereo.particles.detection.outlines import labelled_particles
-from hyperspy_stereo.particles.detection.siblings import find_missed_siblings
+from hyperspy_stereo.particles.detection.outlines import find_missed_siblings, labelled_particles
 
 SIDE, NUMBER, ANGLE = 400, 40, 6.0
 

@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import load
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 
 DATA = Path(__file__).parent / "data"
 EXPECTED = {
@@ -70,3 +71,21 @@ def test_the_lines_of_one_image_keep_their_density():
 @pytest.mark.slow
 def test_a_map_of_the_earlier_networks_is_traced_without_their_weights():
     assert load(DATA / "focal_stack_map.hspy", lazy=False).reconstruct().n_lines > 0
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize(("release", "n_lines"), [("2e9c2c8", 3), ("3411c67", 4), ("092b59b", 4)])
+def test_an_earlier_light_field_map_gives_the_lines_of_its_release(release, n_lines):
+    assert load(DATA / release / "cores.hspy", lazy=False).reconstruct().n_lines == n_lines
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_the_first_corrections_of_a_scan_are_repeated(tmp_path):
+    scan = load_demo_scan()[0].calibrate_disc(60).calibrate_kikuchi()
+    scan = scan.calibrate_rotation(defocus_sign=1).inav[20:60, 20:60]
+    corrections = shutil.copy(DATA / "efe3052/corrections.json", tmp_path)
+    editor = scan.inspect(load(DATA / "efe3052/traced.npz"), corrections)
+    expected = EXPECTED["efe3052/corrections.json"]
+    assert {"edits": len(editor.history), "lines": editor.lines.n_lines} == expected

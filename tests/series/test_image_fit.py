@@ -9,7 +9,7 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.engines.joint_fit.images.courses import Course, find_unexplained
+from hyperspy_stereo.engines.joint_fit.images.fitting import Course, find_unexplained
 from hyperspy_stereo.engines.joint_fit.images.quality import measure_coverage
 from hyperspy_stereo.engines.joint_fit.images.search import ImageSearch
 from hyperspy_stereo.engines.joint_fit.joint.arms import Arm

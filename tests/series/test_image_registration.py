@@ -10,7 +10,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.engines.joint_fit.images.area import Area, Optics
 from hyperspy_stereo.engines.joint_fit.images.detecting import Detection
-from hyperspy_stereo.engines.joint_fit.images.face_layers import remove_face_texture
+from hyperspy_stereo.engines.joint_fit.images.fitting import remove_face_texture
 from hyperspy_stereo.engines.joint_fit.images.placement import Placement
 from hyperspy_stereo.engines.joint_fit.images.registering import Registration, register_images
 from hyperspy_stereo.engines.multiview.notes.orienting import Orientations

@@ -9,7 +9,7 @@ import pandas as pd
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.engines.joint_fit.result.second_opinion import pool_opinions
+from hyperspy_stereo.engines.joint_fit.result.segments import pool_opinions
 from hyperspy_stereo.files.vtp import read_document, read_vtp
 from hyperspy_stereo.lines.record.signs import describe_signs
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign

@@ -22,7 +22,7 @@ from hyperspy_stereo.runtime.doubts import collect_doubts
 from hyperspy_stereo.series import reconstructing
 from hyperspy_stereo.series.reading.images import read_images
 from hyperspy_stereo.series.reading.logbook.arguments import open_images
-from hyperspy_stereo.series.reading.logbook.frames import average_frames
+from hyperspy_stereo.series.reading.logbook.opening import average_frames
 from hyperspy_stereo.series.reading.sheets.notes_table import read_notes_table
 
 TEM = "Acquisition_instrument.TEM"

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
+from benchmarks.specimens.microstructure import with_features
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.specimens.deformed import (
@@ -15,7 +16,6 @@ from hyperspy_stereo.simulation.specimens.deformed import (
     usual_orientation,
     with_random_preparation,
 )
-from hyperspy_stereo.simulation.specimens.microstructure import with_features
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.random import random_specimen
 

@@ -26,8 +26,8 @@ from benchmarks.training.light_field.labels import (
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS, USED_RADIUS, row_pitch, view_weights
 from hyperspy_stereo.scan.refocusing.lens import SPHERICAL_AS_DEFOCUS
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays
-from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
 from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil_signals
+from hyperspy_stereo.simulation.imaging.many_beams import shade_dirt
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.reflections import Reflections, excited_reflections
 from hyperspy_stereo.simulation.specimen import SurfaceSpot

@@ -71,8 +71,6 @@ class LightFieldConfig:
     start : str
         Name or file of weights to begin with; by default the network begins untrained.
         The specimens follow on those that these weights have seen.
-    oriented : bool
-        Has no effect: the network always learns the direction of lines and the sign of g.b.
     segments : bool
         Whether the network learns to read segmented detectors, instead of whole light fields.
     """
@@ -88,7 +86,6 @@ class LightFieldConfig:
     n_reviewing_legs: int = 0
     validation_specimens: int = 64
     start: str = ""
-    oriented: bool = True
     segments: bool = False
 
     def __post_init__(self) -> None:

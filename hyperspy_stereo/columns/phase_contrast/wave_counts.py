@@ -6,11 +6,12 @@ returns the image of a frame, and `corner` is x and y of its outer corner.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
+from scipy import sparse, stats
 from tqdm import tqdm
 
 from hyperspy_stereo.columns import editing, wave_fit
@@ -19,11 +20,11 @@ from hyperspy_stereo.columns.counts import Columns, summarise_counts
 from hyperspy_stereo.columns.found import signal_to_noise
 from hyperspy_stereo.columns.lattice import find_lattice
 from hyperspy_stereo.columns.multislice import Optics
-from hyperspy_stereo.columns.phase_contrast.deviations import measure_deviations
 from hyperspy_stereo.columns.phase_contrast.histories import follow_counts
 from hyperspy_stereo.columns.projection import ProjectedCrystal
 from hyperspy_stereo.columns.registration import mismatch, placed
-from hyperspy_stereo.image.noise.film_frames import survey_frames
+from hyperspy_stereo.columns.wave_fit import SolvedWave
+from hyperspy_stereo.image.noise.film_frames import FrameSurvey, survey_frames
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
@@ -38,6 +39,10 @@ LARGEST_FIT = 1200
 MAX_OVERLOOKED_FRACTION = 0.05
 #: Standard deviation of the mean count above which the thickness is called open, atoms.
 MAX_THICKNESS_SIGMA = 0.45
+#: Standard deviation that bounds the deviation of a column which the image hardly shows, atoms.
+MAX_SIGMA_ATOMS = 20.0
+#: Error of a linear estimate at any dose, mostly from neighbours that change, atoms.
+MODEL_SIGMA_ATOMS = 0.15
 
 
 def count_frames(
@@ -191,3 +196,36 @@ def _warn_of_fit(fit: wave_fit.CountedColumns, name: str, is_soft: bool) -> None
         "columns are surer than their counts.",
         ImageQualityWarning,
     )
+
+
+def measure_deviations(
+    solved: SolvedWave, frames: Iterable[np.ndarray], survey: FrameSurvey
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return deviations (frames, columns) in atoms, and their standard deviations (columns,).
+
+    `solved` is the fit of the mean of the frames. A deviation is a linear estimate from the
+    difference between a frame and that mean, in which a support and errors of the model cancel.
+    The `frames` are those that the `survey` calls whole; the deviations of the others are NaN.
+    """
+    fit, values = solved.fit, solved.solutions[0]
+    image = fit.image(values)
+    # A frame may also be brighter than the others, or slightly shifted.
+    shifts = [slope.ravel() for slope in np.gradient(image.reshape(fit.model.shape))]
+    nuisances = sparse.csc_array(np.column_stack([image, *shifts]))
+    slopes = sparse.hstack([fit.slopes_by_length(values), nuisances], format="csc")
+    weighted = sparse.diags_array(fit.trust / image) @ slopes
+    scores = np.array([weighted.T @ solved.crop(frame / frame.mean()).ravel() for frame in frames])
+
+    frame_variance = fit.noise**2 * len(scores)
+    information = (weighted.T @ slopes).toarray() / frame_variance
+    covariance = np.linalg.inv(information + np.eye(len(information)) / MAX_SIGMA_ATOMS**2)
+    differences = (scores - scores.mean(axis=0)) / frame_variance
+    deviations = (differences @ covariance)[:, : fit.counted]
+    sigma = np.sqrt(covariance.diagonal()[: fit.counted])
+    # Few columns change between two frames, so the steps measure the noise, whatever the camera.
+    steps = (deviations[survey.lag :] - deviations[: -survey.lag]) / (np.sqrt(2) * sigma)
+    noise_factor = stats.median_abs_deviation(steps, axis=None, scale="normal")
+    sigma = np.hypot(sigma * max(noise_factor, 0.1), MODEL_SIGMA_ATOMS)
+    of_all_frames = np.full((len(survey.is_whole), fit.counted), np.nan)
+    of_all_frames[survey.is_whole] = deviations
+    return of_all_frames, sigma * np.sqrt(survey.redundancy)

@@ -20,8 +20,8 @@ from hyperspy_stereo.files.lazy_sources import require_whole_files
 from hyperspy_stereo.files.merlin import check_frames
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import as_grey_signal, picture, stack_of_files, without_previews
-from hyperspy_stereo.files.readers.own_readers import read_recording
-from hyperspy_stereo.files.recording import Recording, positive_number
+from hyperspy_stereo.files.readers import arina, empad
+from hyperspy_stereo.files.recording import Recording, Shape, positive_number
 from hyperspy_stereo.files.stated.segment_titles import TITLES, find_segments, name_detector
 from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.runtime.provenance import BEAM_ENERGY
@@ -36,6 +36,7 @@ DIRECT_ELECTRON_VOLTAGE = "de_metadata.Instrument Accelerating Voltage (V)"
 # Start of a .blo file: ID, MAGIC, offsets of the map and of the patterns, flags, pattern size,
 # rotation, columns and rows of the scan.
 BLO_HEADER = struct.Struct("<6sHIIIHHHH")
+FORMAT_ARGUMENTS = ("file_format", "reader")
 
 
 class SeveralDataSetsError(ValueError):
@@ -339,3 +340,25 @@ def reshape_scan(signal: Any, shape: tuple[int, int], path: Path) -> Any:
             axis.scale = step
             axis.units = units
     return signal
+
+
+def read_recording(path: Path, shape: Shape | None, arguments: dict[str, Any]) -> Recording | None:
+    """Return the patterns of a file; None if it, or these `arguments`, are for HyperSpy."""
+    options = {name: value for name, value in arguments.items() if name not in FORMAT_ARGUMENTS}
+    named = arguments.get("file_format") or arguments.get("reader")
+    file_format = None if named is None else str(named).lower()
+    suffix = path.suffix.lower()
+
+    is_empad = suffix == ".raw" or (suffix == ".xml" and empad.raw_file(path) is not None)
+    if is_empad and file_format in (None, "empad"):
+        return empad.read_empad(path, shape, **options)
+    if file_format in (None, "arina") and (master := arina.master_file(path)):
+        return arina.read_arina(master, shape, **options)
+    if suffix not in (*hdf5.SUFFIXES, ".emd") or set(options) - {"dataset_path"}:
+        return None
+    if file_format in (None, "emd") and hdf5_scan.is_emd_scan(path, **options):
+        return hdf5_scan.read_hdf5_scan(path, **options)
+    may_be_plain = file_format is None and suffix in hdf5.SUFFIXES and h5py.is_hdf5(path)
+    if may_be_plain and hdf5_scan.stated_format(path) is None:
+        return hdf5_scan.read_hdf5_scan(path, **options)
+    return None

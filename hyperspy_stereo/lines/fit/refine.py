@@ -69,8 +69,8 @@ class RefinedLines:
         Geometry and frame of the patterns.
     view_errors : ViewErrors or None
         Residual shift, rotation and scale of each view; None if they were not looked for.
-    joined : int
-        Older name of :attr:`binning`.
+    binning : int
+        Factor by which views of wide lines were binned, as are `patterns` and `projection`.
     shape : (height, width) or None
         Of the views that were fitted; None if it is not known.
     """
@@ -84,13 +84,8 @@ class RefinedLines:
     patterns: list[Pattern | None]
     projection: Projection
     view_errors: ViewErrors | None = None
-    joined: int = 1
+    binning: int = 1
     shape: tuple[int, int] | None = None
-
-    @property
-    def binning(self) -> int:
-        """Factor by which views of wide lines were binned, as are `patterns` and `projection`."""
-        return self.joined
 
     def __repr__(self) -> str:
         fitted = np.concatenate([*self.fitted, np.zeros(0, bool)])

@@ -135,7 +135,7 @@ def refine_network(
         refined,
         lines=network.split_by_line(found),
         sigma=network.split_by_line(sigma),
-        joined=size,
+        binning=size,
         shape=shape,
         view_errors=None if refined.view_errors is None else refined.view_errors.enlarged(size),
     )

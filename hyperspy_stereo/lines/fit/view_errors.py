@@ -100,8 +100,8 @@ class ViewErrors:
         towards y, and its error; infinite where the views do not determine it.
     azimuth_applied : bool
         Whether the depths were fitted with it.
-    joined : float
-        Older name of :attr:`binning`.
+    binning : float
+        Factor by which the views were binned when the errors were found.
     """
 
     incidence: np.ndarray
@@ -113,12 +113,7 @@ class ViewErrors:
     azimuth: float = 0.0
     azimuth_sigma: float = np.inf
     azimuth_applied: bool = False
-    joined: float = 1.0
-
-    @property
-    def binning(self) -> float:
-        """Factor by which the views were binned when the errors were found."""
-        return self.joined
+    binning: float = 1.0
 
     @property
     def determined(self) -> np.ndarray:
@@ -130,11 +125,6 @@ class ViewErrors:
         """
         return self.sigma < DETERMINED * USUAL * np.array([self.binning, self.binning, 1, 1, 1])
 
-    @property
-    def told(self) -> np.ndarray:
-        """Older name of ``determined``."""
-        return self.determined
-
     def enlarged(self, factor: float) -> ViewErrors:
         """Return the same errors in pixels that are `factor` times smaller."""
         size = np.array([factor, factor, 1, 1, 1])
@@ -143,7 +133,7 @@ class ViewErrors:
             values=self.values * size,
             sigma=self.sigma * size,
             middle=tuple(full_positions(self.middle, factor).tolist()),
-            joined=self.joined * factor,
+            binning=self.binning * factor,
         )
 
     def to_dataframe(self) -> pd.DataFrame:

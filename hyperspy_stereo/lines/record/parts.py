@@ -6,6 +6,7 @@ and follows ``keep``, ``rescale`` and the editors.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
@@ -18,17 +19,23 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.record import encodings, point_values
 from hyperspy_stereo.lines.record.field_map import FieldMap
-from hyperspy_stereo.lines.record.line_warnings import hand_on_warnings
-from hyperspy_stereo.lines.record.point_values import PointChange
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.record.point_values import UNKNOWN, PointChange
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.agreement import rescale_agreement
 from hyperspy_stereo.lines.series.findings import stretch_findings
 from hyperspy_stereo.lines.series.prediction import rescale_prediction
 from hyperspy_stereo.lines.series.record import Series
+from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
+from hyperspy_stereo.runtime.doubts import DoubtCode
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.line_set import LineSet
+
+OF_EACH_LINE = (DoubtCode.LINES_REFUTED, DoubtCode.JOINS_CONTRADICTED)
+OF_LINES_TOGETHER = (DoubtCode.VECTOR_CONTRADICTED,)  # it ends with any of them
+LISTED_LINES = re.compile(r"\b([Ll]ines? )(\d+(?:(?:, | and )\d+)*)")
 
 
 class Basis(Enum):
@@ -250,3 +257,25 @@ def complete_parts(stored: LineSet, present: LineSet) -> None:
     for part, value in parts_of(present):
         if part.complete is not None:
             setattr(stored, part.name, part.complete(value, stored, present))
+
+
+def hand_on_warnings(before: LineSet, after: LineSet, sources: np.ndarray) -> None:
+    """Rewrite the warnings of a changed network, each of whose points has one of the `sources`."""
+    is_known = sources != UNKNOWN
+    old_labels = np.array(labels_of(before), int)[before.line_index[sources[is_known]]]
+    new_labels = np.array(labels_of(after), int)[after.line_index[is_known]]
+    earlier, doubts = doubts_of(after), []
+    for doubt in earlier:
+        listed = LISTED_LINES.search(doubt.text)
+        if listed is None or doubt.code not in OF_EACH_LINE + OF_LINES_TOGETHER:
+            doubts.append(doubt)
+            continue
+        named = [int(label) for label in re.findall(r"\d+", listed[2])]
+        if doubt.code in OF_LINES_TOGETHER and not np.isin(named, old_labels).all():
+            continue
+        successors = dict.fromkeys(new_labels[np.isin(old_labels, named)].tolist())
+        if successors:
+            listing = listed[1] + ", ".join(map(str, successors))
+            doubts.append(replace(doubt, text=doubt.text.replace(listed[0], listing, 1)))
+    if doubts != earlier:
+        set_doubts(after, doubts)

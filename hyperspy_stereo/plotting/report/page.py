@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
+import pandas as pd
 
 from hyperspy_stereo.crystallography.evidence_table.rows import FOOTNOTES
 from hyperspy_stereo.crystallography.metallurgy.glide import UNKNOWN
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.density import has_measured_volume, visible_fraction_of
+from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import recording_noun
+from hyperspy_stereo.lines.series.metadata import SeriesMetadata
+from hyperspy_stereo.lines.series.names import image_number
+from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
@@ -33,17 +40,15 @@ from hyperspy_stereo.plotting.report.figures import (
     scene_html,
     series_matches_html,
 )
-from hyperspy_stereo.plotting.report.findings import (
-    describe_specimen,
-    key_figures_html,
-    verdict_html,
-    warnings_html,
-)
-from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.plotting.report.tables import list_settings, table_html
+from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.runtime.markup import html_list, html_paragraphs, html_table, render
 from hyperspy_stereo.runtime.progress import announce
+from hyperspy_stereo.runtime.summaries import is_judged
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.results.network import DislocationNetwork
 
 CRYSTAL_COLUMNS = (
     *("burgers", "abs_g_dot_b", "g_dot_b", "g_dot_b_probability", "support", "refuted"),
@@ -51,6 +56,50 @@ CRYSTAL_COLUMNS = (
 )
 OF_UNDECIDED = "vectors", "class", "reason", "remedy"  # columns of the evidence
 OF_FAVOURITES = "The probability is that of the favourite. The visibilities allow the vectors."
+# Names of rows in the summary of a network.
+DENSITY = "density of found lines"
+CHECK_NAMES = {"tilting": "check by tilting", "prediction": "cross-validation"}
+KEY_FIGURES = (
+    "lines",
+    "lines with a Burgers vector",
+    "junctions",
+    "small loops",
+    "stacking faults",
+    "total length",
+    "length in the image",
+    "foil thickness",
+    DENSITY,
+    "density",
+)
+OF_THE_VERDICT = (
+    "cross-validation",
+    "check by tilting",
+    "contrast explained",
+    "depth sigma (median)",
+    "without a depth",
+    "excluded artefacts",
+    "area chosen by hand",
+    "boundaries",
+    "signs of b and handedness",
+    "still open",
+    "lines that fit no candidate",
+    "next reflection",
+)
+# For entries of the record with a value for each image: the head of the column, and its format.
+COLUMNS: dict[str, tuple[str, Callable[[Any], str]]] = {
+    "names": ("file", lambda name: re.sub(r"^image \d+(?: \((.*)\))?$", r"\1", name)),
+    "mode": ("mode", str),
+    "g": ("g", lambda label: label or "unknown"),
+    "zone_axis": ("zone axis", str),
+    "g_azimuth": ("arrow of g", lambda angle: "" if np.isnan(angle) else f"{angle:.0f}"),
+    "holder_angles": (
+        "holder α,\N{NO-BREAK SPACE}β",
+        lambda angles: ", ".join(f"{angle:.1f}" for angle in np.atleast_1d(angles)),
+    ),
+    "tilt": ("tilt from the first", "{:.1f}".format),
+    "deviation_mrad": ("deviation (mrad)", "{:.1f}".format),
+    "explained": ("explained", lambda fraction: f"{fraction:.0%}" if is_judged(fraction) else ""),
+}
 
 
 def write_report(result: Any, path: str | Path) -> Path:
@@ -212,3 +261,69 @@ def _rejected(network: Any) -> str:
         if row.points
     ]
     return html_table("", rows) if rows else ""
+
+
+def describe_specimen(result: Any) -> str:
+    """Return the material, the beam energy and the date of a recording, if they are known."""
+    record = result.provenance
+    general = record.get("General", {})
+    frame = getattr(result, "crystal_frame", None)
+    energy = record.get("Acquisition_instrument", {}).get("TEM", {}).get("beam_energy")
+    energy = SeriesMetadata(result).beam_energy or energy
+    parts = [
+        general.get("title"),
+        None if frame is None else frame.name,
+        f"{energy:g} keV" if isinstance(energy, int | float) else None,
+        f"recorded on {general['date']}" if general.get("date") else None,
+    ]
+    return ", ".join(dict.fromkeys(filter(None, parts)))
+
+
+def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
+    """Return the rows of a `summary` that a paper quotes, and the verdict in a few words."""
+    values = dict(summary)
+    if DENSITY in values and has_measured_volume(network) and visible_fraction_of(network) != 1:
+        values[DENSITY] += ", without the invisible lines (g·b = 0)"
+    rows = [(name, values[name]) for name in KEY_FIGURES if name in values]
+
+    if not has_depths(network) and "depths" in values:
+        rows.append(("depths", values["depths"]))
+    outcomes = []
+    series = network.series
+    if series is not None and (check := series.prediction or series.agreement) is not None:
+        outcomes.append(f"{CHECK_NAMES[kind_of(network).check]} {VERDICTS[check.passed]}")
+    if "still open" in values:
+        outcomes.append("questions remain open")
+    if n_warnings := len(warnings_of(network)):
+        outcomes.append("1 warning" if n_warnings == 1 else f"{n_warnings} warnings")
+    if outcomes:
+        rows.append(("validation result", "; ".join(outcomes) + " (see below)"))
+    return html_table("", rows)
+
+
+def verdict_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
+    """Return the rows of a `summary` on checks and open questions, and all warnings."""
+    values = dict(summary)
+    rows = [(name, values[name]) for name in OF_THE_VERDICT if name in values]
+    return html_table("", rows) + warnings_html(network)
+
+
+def warnings_html(result: Any) -> str:
+    """Return the recorded warnings of a network or a cloud."""
+    doubts = html_paragraphs(warnings_of(result), "warning")
+    return doubts or html_paragraphs(["No warnings were recorded."])
+
+
+def image_table(network: DislocationNetwork) -> pd.DataFrame:
+    """Return a row for each image, with its notes and what the fit has found in it."""
+    record = SeriesMetadata(network)
+    numbers = [image_number(network, index) for index in range(len(record.g))]
+    table = pd.DataFrame({"image": numbers})
+    for key, (head, format_value) in COLUMNS.items():
+        values = getattr(record, key) or []
+        cells = ["" if value is None else format_value(value) for value in values]
+        if any(cells):
+            table[head] = cells
+    if (prediction := series_of(network, "report").prediction) is not None:
+        table["off the prediction (nm)"] = prediction.distances
+    return table

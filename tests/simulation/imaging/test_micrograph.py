@@ -7,6 +7,7 @@ import pytest
 
 from benchmarks.fields.slip_field import fill_with_slip
 from benchmarks.specimens.ion_milling import Curtains
+from benchmarks.specimens.microstructure import with_features
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets.image_trial import simulate_image_trial
 from hyperspy_stereo.image.inputs.modes import MODES, has_dark_lines
@@ -18,7 +19,6 @@ from hyperspy_stereo.simulation.imaging.bright_field import simulate_bright_fiel
 from hyperspy_stereo.simulation.imaging.micrograph import simulate_micrograph
 from hyperspy_stereo.simulation.specimen import Boundary
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil
-from hyperspy_stereo.simulation.specimens.microstructure import with_features
 from hyperspy_stereo.simulation.specimens.remounting import remount_foil
 
 LEVEL = FoilOrientation("Ni", (0, 3, 4), (2, 0, 0))

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 from scipy import signal, sparse
 
+from benchmarks.specimens import microstructure
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Microscope, Specimen
 from hyperspy_stereo.simulation.contrast.ray_propagation import beam_intensities
@@ -13,7 +14,6 @@ from hyperspy_stereo.simulation.contrast.strain_volume import Rays, strain_volum
 from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil_signals
 from hyperspy_stereo.simulation.reflections import excited_reflections
 from hyperspy_stereo.simulation.specimen import Boundary
-from hyperspy_stereo.simulation.specimens import microstructure
 from hyperspy_stereo.simulation.specimens.preparation import Inclusion, PreparedFoil, Rim
 
 NICKEL = FoilOrientation("Ni", (0, 3, 5), (2, 0, 0))

@@ -12,18 +12,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import NamedTuple
 
 import numpy as np
+from scipy import ndimage
 
 from hyperspy_stereo.engines.joint_fit.joint.arms import (
     FINE_STEP_NM,
+    SPACING_NM,
     Arm,
     even_stations,
     interpolate,
 )
 from hyperspy_stereo.engines.joint_fit.joint.faces import Faces
 from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.engines.joint_fit.joint.shape_prior import ShapePrior, shape_prior
 from hyperspy_stereo.engines.joint_fit.joint.vector_set import VectorSet
 from hyperspy_stereo.engines.joint_fit.joint.windows import ScanWindow
 from hyperspy_stereo.engines.refinement.misfit import Fit, Window
@@ -32,6 +34,11 @@ from hyperspy_stereo.engines.refinement.rays import Rays
 from hyperspy_stereo.runtime.threads import in_threads
 
 WINDOW_NM = 16.0  # around a line, within which it has most of its contrast
+BEND_RAD = 0.08  # from one step to the next
+BEND_EXPONENT = 1.5
+OFF_PLANE_RAD = 0.12  # of a step from its glide plane
+OFF_PLANE_EXPONENT = 0.5
+PLANE_STEPS = 7  # over which a line keeps one plane
 
 
 class Simulation:
@@ -142,3 +149,37 @@ class JointState:
         """
         _ = self.simulations, self.shape_priors  # before the threads ask for them
         return in_threads(lambda item: function(self, item), items)
+
+
+# What is known of the course of a line: it is straight but for kinks, and keeps to glide planes.
+# Both are Student's distributions, which least squares fit by reweighting.
+
+
+class ShapePrior(NamedTuple):
+    """Minus the logarithm of the prior of m points, and the quadratic form that touches it."""
+
+    cost: float
+    precision: np.ndarray  # (3 m, 3 m)
+
+
+def shape_prior(points: np.ndarray, glide_normals: np.ndarray) -> ShapePrior:
+    """Return the prior of points (m, 3) that are `SPACING_NM` apart."""
+    identity = np.eye(len(points))
+    to_bends = np.diff(identity, 2, axis=0) / (BEND_RAD * SPACING_NM)
+    bends = np.square(to_bends @ points).sum(axis=1) / 2
+    cost = BEND_EXPONENT * np.log1p(bends).sum()
+    precision = np.kron(to_bends.T * (BEND_EXPONENT / (1 + bends)) @ to_bends, np.eye(3))
+    if len(glide_normals):
+        normals = nearest_planes(points, glide_normals) / (OFF_PLANE_RAD * SPACING_NM)
+        to_climbs = np.diff(identity, axis=0)[:, :, None] * normals[:, None]
+        to_climbs = to_climbs.reshape(len(normals), -1)
+        climbs = np.square(to_climbs @ points.ravel()) / 2
+        cost += OFF_PLANE_EXPONENT * np.log1p(climbs).sum()
+        precision += to_climbs.T * (OFF_PLANE_EXPONENT / (1 + climbs)) @ to_climbs
+    return ShapePrior(float(cost), precision)
+
+
+def nearest_planes(points: np.ndarray, glide_normals: np.ndarray) -> np.ndarray:
+    """Return for each step of a line the normal (m - 1, 3) of the plane that it follows best."""
+    climbs = np.abs(np.diff(points, axis=0) @ glide_normals.T)
+    return glide_normals[ndimage.uniform_filter1d(climbs, PLANE_STEPS, axis=0).argmin(axis=1)]

@@ -9,12 +9,15 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.engines.joint_fit.result.open_ends import mark_open_ends
+from hyperspy_stereo.engines.joint_fit.result.stored_fit import StoredFit
 from hyperspy_stereo.engines.multiview.result.open_ends import is_unbalanced
+from hyperspy_stereo.engines.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.engines.refinement.curves import unit
+from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
+from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
 from hyperspy_stereo.lines.series.verdicts import find_allowed_vectors
 from hyperspy_stereo.runtime.doubt_records import doubts_of, set_doubts
@@ -140,3 +143,17 @@ def _warn_of_contradictions(network: DislocationNetwork, junctions: list[Node]) 
     holding = [doubt for doubt in earlier if doubt in present or doubt.code != code]
     set_doubts(network, [*holding, *present])
     report_doubts(doubt for doubt in present if doubt not in earlier)
+
+
+def mark_open_ends(network: LineSet) -> None:
+    """Set ``series.is_open`` anew, if the network still knows its foil."""
+    series = network.series
+    if series is None or scan_poses(network) is None:
+        return
+    if series._fit_arrays:
+        is_open = StoredFit(series._fit_arrays).find_open_ends(network)
+    elif series._posed_arrays:
+        is_open = PosedImages.of_series(series).find_open_ends(network)
+    else:
+        return
+    network.series = replace(series, is_open=is_open)

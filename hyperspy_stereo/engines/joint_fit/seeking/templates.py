@@ -18,18 +18,20 @@ from typing import ClassVar
 import numpy as np
 
 from hyperspy_stereo.engines.joint_fit.joint.placed_scan import PlacedScan
-from hyperspy_stereo.engines.joint_fit.seeking.template_matching import (
-    N_COMPONENTS,
-    N_SHIFTS,
-    N_TERMS,
-    PLACE_LENGTH,
-    match_templates,
-)
 from hyperspy_stereo.engines.refinement.misfit import Fit
 from hyperspy_stereo.engines.refinement.model import Model
 from hyperspy_stereo.engines.refinement.views import scan_positions
 from hyperspy_stereo.runtime.compiled import compiled, compiled_part
-from hyperspy_stereo.simulation.contrast.lanes import LANES
+from hyperspy_stereo.simulation.contrast.lanes import (
+    APPROXIMATE,
+    HALF_LANES,
+    LANES,
+    Code,
+    FloatArray,
+    Index,
+    IndexArray,
+    generated,
+)
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
 
 WIDTHS_NM = np.geomspace(0.9, 45, 8)
@@ -46,6 +48,10 @@ BACKGROUND_FRACTION = 0.55  # of the mean contrast of that strip, which is remov
 
 _BIN_WIDTHS_NM = (np.arange(WIDTH_BINS_PER_NM * WIDTHS_NM[-1]) + 0.5) / WIDTH_BINS_PER_NM
 _WIDTH_OF_BIN = np.abs(np.log(_BIN_WIDTHS_NM[:, None] / WIDTHS_NM)).argmin(axis=1)
+# The loop is written for these sizes: the components of two terms fill the lanes.
+N_TERMS, N_COMPONENTS, N_SHIFTS = 4, HALF_LANES, 3
+ROW_LENGTH = N_TERMS * N_COMPONENTS
+PLACE_LENGTH = 2 * N_SHIFTS + 1
 
 
 class TemplateLibrary:
@@ -249,3 +255,53 @@ def _set_factors(b, ux, uy, slope, constants, factors):
             factors[side, 2 * N_COMPONENTS + i] = of_cosine
             factors[side, 3 * N_COMPONENTS + i] = of_logarithm
     return order
+
+
+@generated(APPROXIMATE)
+def match_templates(
+    code: Code,
+    rows: FloatArray,
+    factors: FloatArray,
+    residual: FloatArray,
+    places: IndexArray,
+    weights: FloatArray,
+    count: Index,
+    sums: FloatArray,
+) -> None:
+    """Add up a segment's contrast over its positions, and by how much it lowers the misfit.
+
+    Parameters
+    ----------
+    rows : (..., ROW_LENGTH) array
+        Tabulated contrast: the components of one term after those of the other.
+    factors : (3, ROW_LENGTH) array
+        Factors of the terms on either side of the segment, and zeros for an image that it misses.
+    residual : (N, N_COMPONENTS) array
+        Residual of the whole scan.
+    places : (count or more, PLACE_LENGTH) array
+        For each position, the index in `rows` and the index in `factors` of each of its shifted
+        images, and then its index in `residual`.
+    weights : (count or more,) array
+        Weight of each position.
+    count : int
+        Number of positions.
+    sums : (2, LANES) array
+        The gain and the summed contrast of each component are written into the first
+        `N_COMPONENTS` columns.
+    """
+    gain = code.variable()
+    total_contrast = code.variable()
+    with code.loop(0, count) as position:
+        place = position * PLACE_LENGTH
+        terms = code.lanes(0)
+        for shift in range(N_SHIFTS):
+            row = rows.starting_at(places[place + 2 * shift] * ROW_LENGTH)
+            factor = factors.starting_at(places[place + (2 * shift + 1)] * ROW_LENGTH)
+            for lane in range(0, ROW_LENGTH, LANES):
+                terms += row.lanes(lane) * factor.lanes(lane)
+        contrast = (terms + terms.swap_halves()) * weights.repeated(position)
+        unexplained = residual.repeated_half(places[place + 2 * N_SHIFTS] * N_COMPONENTS)
+        gain.lanes += contrast * (contrast * -0.5 + unexplained)
+        total_contrast.lanes += contrast
+    sums.store(0, gain.lanes)
+    sums.store(LANES, total_contrast.lanes)

@@ -12,12 +12,6 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.engines.multiview.polylines import POINT_SPACING_PX, Polylines, normalise
-from hyperspy_stereo.engines.multiview.visibility.profiles import (
-    NOISE_SIGMA_PX,
-    filter_ridges,
-    measure_amplitude,
-    sample_profiles,
-)
 
 PROFILE_RADIUS_PX = 12
 CORE_RADIUS_PX = 5  # of the part of a profile whose amplitude is taken
@@ -39,6 +33,7 @@ MIN_STRENGTH_OVER_NOISE = 2.5  # of a line that would be visible there
 CELL_PX = 24  # of the map of the typical contrast
 NEIGHBOURHOOD_SIGMA_PX = 90.0
 WHOLE_VIEW_WEIGHT = 0.2  # of the mean of a view, in the typical contrast of a neighbourhood
+NOISE_SIGMA_PX = 0.7
 
 
 class Appearance(NamedTuple):
@@ -174,3 +169,30 @@ def _find_typical(strengths: np.ndarray, weights: np.ndarray, cells: np.ndarray)
         typical = np.array([sum_nearby(counted * each) for each in strengths]) / sum_nearby(counted)
         presence = np.interp((strengths / typical).mean(axis=0), FAINT_STRENGTHS, (0, 1))
     return typical
+
+
+def sample_profiles(
+    image: np.ndarray, positions: np.ndarray, normals: np.ndarray, radius: float, order: int = 1
+) -> np.ndarray:
+    """Return the values (2 radius + 1, n) of an image across n positions, one pixel apart."""
+    offsets = np.arange(-radius, radius + 1)
+    x, y = np.moveaxis(positions + offsets[:, None, None] * normals, 2, 0)
+    return ndimage.map_coordinates(image, [y, x], order=order, mode="nearest")
+
+
+def measure_amplitude(short_means: np.ndarray, long_means: np.ndarray) -> np.ndarray:
+    """Return the contrast (n,) of profiles that were averaged over a short and a long stretch.
+
+    Residual contrast changes sign with depth, and cancels over the long stretch. The short stretch
+    is for lines whose own contrast oscillates.
+    """
+    return np.cbrt(np.ptp(short_means, axis=0) * np.ptp(long_means, axis=0) ** 2)
+
+
+def filter_ridges(profiles: np.ndarray, sigma: float, centres: np.ndarray) -> np.ndarray:
+    """Return the height (len(centres), n) of a ridge of a width at offsets from the middle, px."""
+    offsets = np.arange(len(profiles)) - len(profiles) // 2
+    squared = ((offsets - centres[:, None]) / sigma) ** 2
+    wavelets = (1 - squared) * np.exp(-squared / 2)
+    wavelets -= wavelets.mean(axis=1, keepdims=True)
+    return wavelets @ profiles / sigma

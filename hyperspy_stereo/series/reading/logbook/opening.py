@@ -7,23 +7,35 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
+from scipy import ndimage as ndi
+from scipy.signal import unit_impulse
+from skimage.filters import difference_of_gaussians, window
+from skimage.registration import phase_cross_correlation
 
+from hyperspy_stereo.engines.multiview.preparing import binned
 from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import without_previews
 from hyperspy_stereo.files.readers.hyperspy_readers import SCAN_TYPE, SeveralDataSetsError
 from hyperspy_stereo.image.inputs.modes import has_dark_lines, read_possible_modes
-from hyperspy_stereo.runtime.cluster import choose_reading_scheduler
+from hyperspy_stereo.runtime.cluster import choose_reading_scheduler, read_locally
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.provenance import name_sources, sources_of
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.series.reading.logbook.frames import average_frames
 from hyperspy_stereo.series.reading.logbook.tilt_stacks import (
     is_tilt_series,
     read_side_files,
     take_frame,
 )
 from hyperspy_stereo.signals.loading import load_as_stored
+
+COMPARED_SIDE_PX = 256
+DETAIL_SIGMAS_PX = (1.5, 6.0)
+STEPS_PER_PX = 4  # to which the drift is measured
+TAPER = ("tukey", 0.3)
+MAX_CHANGE = 0.2  # power of the difference of two frames beyond their noise, over what they share
+NOISE_ALLOWANCE = 1.5  # as the noise of a camera is not quite white
 
 
 def open_recording(
@@ -157,3 +169,47 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
 
 def _name_file(signal: Signal2D) -> str:
     return next(iter(sources_of(signal)), repr(signal))
+
+
+def average_frames(frames: Any) -> np.ndarray | None:
+    """Return the mean of frames (N, H, W) at the position of the first; None if they differ.
+
+    The frames may be lazy, and are read one at a time.
+    """
+    total = np.array(read_locally(frames[0]), np.float32)
+    counts = np.ones(total.shape, np.float32)
+    binning = max(1, min(total.shape) // COMPARED_SIDE_PX)
+    first = binned(total, binning).copy()
+    taper = window(TAPER, first.shape)
+    reference = taper * _details(first)
+    for index in range(1, len(frames)):
+        frame = np.asarray(read_locally(frames[index]), np.float32)
+        drift, *_ = phase_cross_correlation(
+            reference,
+            taper * _details(binned(frame, binning)),
+            upsample_factor=STEPS_PER_PX * binning,
+            normalization=None,
+        )
+        aligned = ndi.shift(frame, binning * drift, cval=np.nan)
+        if not _are_alike(first, binned(aligned, binning)):
+            return None
+        total += np.nan_to_num(aligned)
+        counts += np.isfinite(aligned)
+    return total / counts
+
+
+def _details(image: np.ndarray) -> np.ndarray:
+    return difference_of_gaussians(image, *DETAIL_SIGMAS_PX, mode="reflect")
+
+
+def _are_alike(first: np.ndarray, aligned: np.ndarray) -> bool:
+    """Return whether two frames differ only by noise, where the second is not NaN."""
+    is_shared = np.isfinite(aligned)
+    overlap = np.ix_(is_shared.any(axis=1), is_shared.any(axis=0))
+    difference = (aligned - first)[overlap]
+    # The second difference of white noise has six times its variance.
+    noise_variance = np.diff(difference, 2).var() / 6
+    noise_power = noise_variance * (_details(unit_impulse(difference.shape, "mid")) ** 2).sum()
+    change = _details(difference).var() - NOISE_ALLOWANCE * noise_power
+    shared_power = np.mean(_details(first[overlap]) * _details(aligned[overlap]))
+    return bool(change <= MAX_CHANGE * shared_power)
