@@ -9,7 +9,7 @@ from hyperspy_stereo.engines.joint_fit.result.image_calibration import image_cal
 from hyperspy_stereo.engines.joint_fit.result.probabilities import temper
 from hyperspy_stereo.engines.light_field.record.quality import Quality
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
-from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY
+from hyperspy_stereo.series.micrographs.by_contrast import MIN_UNSURE_PROBABILITY
 
 
 @pytest.mark.parametrize(("doubt", "is_void"), [("nearly_flat", True), ("flip_unknown", False)])
@@ -43,4 +43,4 @@ def test_a_fit_without_texture_gives_sets():
     probability = np.array([(0.99, 0.005), (0.5, 0.45)])
     assert (temper(probability, image_calibration(), True) == probability).all()
     tempered = temper(probability, image_calibration(), False)
-    assert tempered.max() < MIN_PROBABILITY and not tempered.argmax(axis=1).any()
+    assert tempered.max() < MIN_UNSURE_PROBABILITY and not tempered.argmax(axis=1).any()

@@ -53,6 +53,8 @@ LENGTH_ERROR = 0.16
 # Fractions below which a result warns.
 MIN_EXPLAINED = 0.3  # of the contrast
 MIN_COVERAGE = 0.7  # of the detected lines
+# Of a vector where the depths are unsure. Even the likeliest there are wrong once in five.
+MIN_UNSURE_PROBABILITY = 0.8
 MIN_CONFIRMATION = 0.5  # of the length, that three images show
 REQUIREMENTS = (
     'The fit of the contrast needs images of the mode "BF-STEM" under at least two reflections, '
@@ -117,7 +119,8 @@ def finish_fit(
     fit: ImageFit, record: dict[str, Any], zero_depth: float = 0.0
 ) -> DislocationNetwork:
     """Return the network of a fit, and warn of its doubts; the record is that of all images."""
-    record = {"min_probability": MIN_PROBABILITY} | record
+    threshold = MIN_PROBABILITY if _has_sure_depths(fit) else MIN_UNSURE_PROBABILITY
+    record = {"min_probability": threshold} | record
     network = as_network(fit, record, image_calibration(), zero_depth)
     _warn_of_doubts(fit, SeriesMetadata(network))
     warn_of_foreign_lines(network)
@@ -125,6 +128,10 @@ def finish_fit(
     if fit.area.orientations.open_rivals:
         report_doubt(TWIN_WARNING, CalibrationWarning)
     return network
+
+
+def _has_sure_depths(fit: ImageFit) -> bool:
+    return bool(fit.has_face.any()) and fit.prediction.passed is not False
 
 
 def as_network(
@@ -137,9 +144,8 @@ def as_network(
     steps = [image.step for image in area.images]
     record["binning"] = np.rint(np.divide(steps, record["pixel_size_nm"])).astype(int)
     parts = [image.intensity[part.box] for image, part in zip(area.images, fit.parts, strict=True)]
-    has_sure_depths = bool(fit.has_face.any()) and fit.prediction.passed is not False
     segments = list_segments(
-        state, fit.evidence, calibration, record["min_probability"], parts, has_sure_depths
+        state, fit.evidence, calibration, record["min_probability"], parts, _has_sure_depths(fit)
     )
     for points, sigma, confidence, _ in fit.unexplained:
         segments.append(Segment.without_vector(state, points, sigma, np.array(confidence)))
