@@ -166,7 +166,11 @@ REPEATED_CELLS = {
         "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
         "probe corrector": [[percent("among them, the scan without", RECALL)]],
         "Many loops": [
-            [percent("irradiated lamellae", RECALL), percent("**Measured:** single", "result", 1)]
+            [
+                percent("irradiated lamellae", RECALL),
+                percent("**Measured:** single", "result", 1),
+                percent("irradiated steel, indep", "recall"),
+            ]
         ],
         "Most junctions": [
             [

@@ -45,7 +45,7 @@ def recording_arguments() -> Iterator[list[tuple]]:
 
 
 def fit_second_opinion(areas: list[FittedArea]) -> str:
-    """Return the likeliest ``OPINION_FIT`` of ``second_opinion``, and what it gains."""
+    """Return the likeliest ``OPINION_FIT`` of ``result.segments``, and what it gains."""
     examples = []
     for fit, record, truths in areas:
         with mock.patch.object(segments, "pool_opinions", wraps=segments.pool_opinions) as pool:
