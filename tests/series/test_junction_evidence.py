@@ -15,6 +15,7 @@ from tests.multiview.drawn_result import UNTILTED, drawn_result
 
 NODE_NM = np.array([190.0, 190.0, 0.0])
 NODE_PROBABILITY = 0.92
+SURE = 0.99  # of a vector, even though the images do not show these arms as they should
 # Mirrored, since no reflection of the zone [011] shows the arm along that axis.
 VISIBLE_LOCK = np.multiply(JUNCTIONS["Lomer"], (1, 1, -1))
 
@@ -24,13 +25,13 @@ def template():
     return drawn_result().network
 
 
-def star(template, arms, of_first=(0.95, 0.0)):
+def star(template, arms, of_first=(SURE, 0.0)):
     """Return arms as in `JUNCTIONS`; the first has the given probabilities of b and -b."""
     candidates = template.series.candidates
     segments = []
     for doubled, direction in arms:
         uvw = np.divide(doubled, 2)
-        of_signs = (0.95, 0.0) if segments else of_first
+        of_signs = (SURE, 0.0) if segments else of_first
         chord = UNTILTED.matrix @ direction
         segment = Segment(
             points=NODE_NM + np.linspace(0, 80 * chord / np.linalg.norm(chord), 25),
@@ -48,7 +49,7 @@ def star(template, arms, of_first=(0.95, 0.0)):
 
 @pytest.mark.parametrize(
     ("of_first", "kind"),
-    [((0.95, 0), "Lomer"), ((0.45, 0.49), "Lomer"), ((0.6, 0), "junction"), ((0.3, 0), "junction")],
+    [((SURE, 0), "Lomer"), ((0.48, 0.51), "Lomer"), ((0.6, 0), "junction"), ((0.3, 0), "junction")],
 )
 def test_a_saved_junction_is_named_from_sure_arms_of_either_sign(
     template, tmp_path, of_first, kind

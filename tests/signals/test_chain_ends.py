@@ -63,4 +63,4 @@ def test_a_score_reads_the_whole_scan_no_second_time(scan, monkeypatch):
 
     monkeypatch.setattr(volume, "find_cores", record_survey)
     assert pair.topology_score().similarity > 0.8
-    assert len(surveys) == 2 and None not in surveys
+    assert len(surveys) == 1 and None not in surveys
