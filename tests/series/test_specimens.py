@@ -15,6 +15,7 @@ from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+from hyperspy_stereo.series.micrographs import fitting
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from tests.series.drawn_figure import G, draw_seamed_panels
 
@@ -26,8 +27,9 @@ def reconstruct_specimen(folder, metal, mode, features):
     plan = Plan(mode, 2.4, 200, material, route, (110, 130), False)
     save_area(folder / "area.json", *simulate_specimen(124_900, plan, features))
     images, given, truths = load_field(folder / "area.json")
-    with warnings.catch_warnings():
+    with warnings.catch_warnings(), pytest.MonkeyPatch.context() as patch:
         warnings.simplefilter("ignore")
+        patch.setattr(fitting, "_is_small", lambda *_: True)  # so that its contents decide
         network = reconstruct_series(images, **given)
     return network, images, Comparison(network, truths, score_field(network, truths)["offset"])
 
