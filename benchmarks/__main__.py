@@ -92,7 +92,6 @@ SUBJECTS = {
         "loops",
         "loop-training",
         "adapting",
-        "unlabelled",
         "training",
     ],
     "training": ["commands"],

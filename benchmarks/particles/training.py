@@ -12,6 +12,8 @@ from torch.nn import functional
 
 from benchmarks.particles.painted_micrographs import paint_micrograph
 from benchmarks.particles.training_crops import Crops, read_micrographs
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from benchmarks.training.export import read_run, write_weights
 from benchmarks.training.muon import Muon
 from benchmarks.training.stored_configs import load_config
@@ -24,8 +26,6 @@ from hyperspy_stereo.particles.detection.unet_maps import (
     LOG_SIZE,
     OUTPUTS,
 )
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from hyperspy_stereo.weights.weight_files import FOLDER, restore
 
 VALIDATION_CROPS = 96

@@ -16,9 +16,11 @@ import torch
 from benchmarks.training.columns.calibration import calibrate as calibrate_columns
 from benchmarks.training.columns.train import ColumnsConfig
 from benchmarks.training.columns.train import build as build_columns
+from benchmarks.training.config import EngineSettings, config_from
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import build as build_detector
 from benchmarks.training.detector.validation import calibration_of
+from benchmarks.training.engine import CHECKPOINT, load_state
 from benchmarks.training.light_field.scenes import SCENE_VERSION
 from benchmarks.training.light_field.train import LightFieldConfig, legs_of
 from benchmarks.training.light_field.train import build as build_light_field
@@ -28,8 +30,6 @@ from benchmarks.training.scm.train import build as build_scm
 from benchmarks.training.stored_configs import CONFIGS, load_config
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
-from hyperspy_stereo.training.config import EngineSettings, config_from
-from hyperspy_stereo.training.engine import CHECKPOINT, load_state
 from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
 from hyperspy_stereo.weights.weight_files import FOLDER, check_target, file_of
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from hyperspy_stereo.training.config import read_config
+from benchmarks.training.config import read_config
 
 CONFIGS = Path(__file__).with_name("configs")
 

@@ -14,10 +14,7 @@ import numpy as np
 
 from benchmarks.columns.interstitials import PIXEL, crystal_with_interstitials
 from benchmarks.columns.shapes import counted_particle
-from benchmarks.training.recipe.painted import painted_scene
 from hyperspy_stereo import Diffraction4DStereo
-from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
-from hyperspy_stereo.training.detector.masking import hide_patches
 
 FOLDER = Path(__file__).parents[1] / "pictures"
 
@@ -70,13 +67,6 @@ def shapes():
     return figure
 
 
-def masked_training():
-    image = painted_scene(5_400_003, side=256).clean[0]
-    masked = hide_patches(normalised(image)[None], seed=0)[0, 0]
-    images = {"unlabelled": image, "input": masked, "target": unet_probability(image)[0]}
-    return panels(images)[0]
-
-
 if __name__ == "__main__":
-    for draw in (denoised_patterns, interstitials, shapes, masked_training):
+    for draw in (denoised_patterns, interstitials, shapes):
         draw().savefig(FOLDER / f"{draw.__name__}.png", dpi=90)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hyperspy_stereo.training import engine
+from benchmarks.training import engine
 
 
 @pytest.fixture(scope="session")

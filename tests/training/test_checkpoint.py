@@ -6,8 +6,8 @@ import json
 import pytest
 import torch
 
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.engine import load_state, save_state, train
+from benchmarks.training.config import EngineSettings
+from benchmarks.training.engine import load_state, save_state, train
 
 SETTINGS = EngineSettings(steps=10, minutes=1e-9)
 

@@ -2,9 +2,9 @@ import json
 
 import pytest
 
+from benchmarks.training.config import EngineSettings, config_from, save_config
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.stored_configs import CONFIGS, load_config
-from hyperspy_stereo.training.config import EngineSettings, config_from, save_config
 
 
 @pytest.mark.parametrize("name", ["detector", "detector_small"])

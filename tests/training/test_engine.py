@@ -8,9 +8,9 @@ import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.training import engine
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.engine import learning_rate, load_state, train
+from benchmarks.training import engine
+from benchmarks.training.config import EngineSettings
+from benchmarks.training.engine import learning_rate, load_state, train
 
 SETTINGS = EngineSettings(steps=24, warmup=4, validate_every=8, log_every=3, bf16=False)
 

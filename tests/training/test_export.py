@@ -5,18 +5,17 @@ import shutil
 import numpy as np
 import pytest
 
-from benchmarks.training import export
+from benchmarks.training import engine, export
+from benchmarks.training.config import EngineSettings, config_from, save_config
 from benchmarks.training.detector import validation as calibration
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import build, loss_of
 from benchmarks.training.detector.validation import _draw as draw_reliability
+from benchmarks.training.engine import load_state, save_state, train
 from benchmarks.training.export import chosen_snapshot
 from benchmarks.training.matcher.train import MatcherConfig
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.lines.matching.appearance import describe, descriptor_network
-from hyperspy_stereo.training import engine
-from hyperspy_stereo.training.config import EngineSettings, config_from, save_config
-from hyperspy_stereo.training.engine import load_state, save_state, train
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, LINE, Scene
 from hyperspy_stereo.weights import load_weights, save_weights
 

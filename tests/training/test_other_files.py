@@ -10,11 +10,11 @@ import pytest
 from PIL import Image
 
 from benchmarks.training import export
+from benchmarks.training.config import EngineSettings, save_config
 from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.engine import check_folder
 from benchmarks.training.stored_configs import load_config
-from hyperspy_stereo.training.config import EngineSettings, save_config
 from hyperspy_stereo.training.detector import adapting
-from hyperspy_stereo.training.engine import check_folder
 from hyperspy_stereo.training.recipe import labels
 from hyperspy_stereo.weights import load_weights, save_weights
 

@@ -14,11 +14,11 @@ from torch.nn import functional
 from benchmarks.training.columns import images
 from benchmarks.training.columns.images import ImageSettings
 from benchmarks.training.columns.specimens import KINDS
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import Batch, TrainingResult, check_folder, train
 from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.columns.neural_input import MOST
 from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 
 #: Signal-to-noise ratios of the validation.
 WATCHED = (1.0, 2.0, 4.0)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.detector.losses import LossWeights
+from benchmarks.training.config import EngineSettings
+from benchmarks.training.detector.losses import LossWeights
 
 
 @dataclass(frozen=True)

@@ -11,8 +11,11 @@ from typing import Any
 import numpy as np
 import torch
 
+from benchmarks.training.config import save_config
 from benchmarks.training.detector.config import DataSettings, DetectorConfig
+from benchmarks.training.detector.losses import detector_loss
 from benchmarks.training.detector.validation import Validation
+from benchmarks.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from benchmarks.training.recipe.augment import detector_sample
 from benchmarks.training.recipe.shards import ScenePool, SeedRanges, ShardStore
 from benchmarks.training.stored_configs import load_config
@@ -22,9 +25,6 @@ from hyperspy_stereo.lines.detection.adaptation import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.config import save_config
-from hyperspy_stereo.training.detector.losses import detector_loss
-from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from hyperspy_stereo.weights.weight_files import load_weights
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import torch
 from torch.nn import functional
 
+from benchmarks.training.engine import Batch
 from benchmarks.training.light_field.labels import DEPTH, DIAMETER, SIGN, TANGENT, WEIGHT
 from hyperspy_stereo.engines.light_field.line_net import Mixture, Reading, Spots
 from hyperspy_stereo.engines.light_field.reconstruction import RIGHT_DEPTH
-from hyperspy_stereo.training.engine import Batch
 
 LOSS_WEIGHTS = {
     "where": 5.0,

@@ -14,6 +14,14 @@ import numba
 import numpy as np
 import torch
 
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import (
+    CHECKPOINT,
+    TrainingResult,
+    check_folder,
+    load_state,
+    train,
+)
 from benchmarks.training.light_field.crops import Crops, random_crop, stacked
 from benchmarks.training.light_field.losses import loss
 from benchmarks.training.light_field.scenes import SCENE_VERSION, render_disc_scene
@@ -25,14 +33,6 @@ from benchmarks.training.winograd import use_winograd
 from hyperspy_stereo.engines.light_field.features import N_SETTINGS
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.engines.light_field.segments.rows import N_SEGMENT_SETTINGS
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import (
-    CHECKPOINT,
-    TrainingResult,
-    check_folder,
-    load_state,
-    train,
-)
 from hyperspy_stereo.weights.weight_files import load_weights, read_info, restore
 
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0

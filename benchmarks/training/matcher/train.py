@@ -11,6 +11,8 @@ import numpy as np
 import torch
 from torch.nn import functional
 
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import Batch, TrainingResult, check_folder, train
 from benchmarks.training.recipe.augment import pair_sample
 from benchmarks.training.recipe.shards import ScenePool, ShardStore
 from benchmarks.training.stored_configs import load_config
@@ -20,8 +22,6 @@ from hyperspy_stereo.lines.matching.appearance import (
     descriptor_input,
     descriptor_network,
 )
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 
 NEAREST = 1.5  #: px; anything nearer to the true position is not wrong

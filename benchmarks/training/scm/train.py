@@ -13,6 +13,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import TrainingResult, check_folder, train
 from benchmarks.training.matcher.train import VALID_STEP
 from benchmarks.training.recipe.augment import pair_sample
 from benchmarks.training.recipe.shards import ScenePool, SeedRanges, ShardStore
@@ -20,8 +22,6 @@ from benchmarks.training.seeds import training_seed
 from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.lines.detection.neural_detector import normalised
 from hyperspy_stereo.lines.matching.scm.network import SCMNet, moments
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import TrainingResult, check_folder, train
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 
 

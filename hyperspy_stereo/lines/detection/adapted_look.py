@@ -31,7 +31,7 @@ def measure_likeness(image: np.ndarray, is_valid: np.ndarray, detector: Detector
         report_doubt(
             f"The image is unlike those that {detector.info['name']!r} was adapted to, so the "
             "starting weights decide. To change that, give adapt() such an image too, among the "
-            "labels or as unlabelled=.",
+            "labels.",
             ImageQualityWarning,
         )
     return likeness

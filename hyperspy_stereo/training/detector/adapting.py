@@ -5,13 +5,11 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Sequence
-from copy import deepcopy
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import torch
 from tqdm import tqdm
 
 from hyperspy_stereo.files import kinds
@@ -30,16 +28,9 @@ from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
-from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
-from hyperspy_stereo.training.detector.masking import (
-    hide_patches,
-    model_labelled,
-    unlabelled_images,
-)
+from hyperspy_stereo.training.detector.examples import Example, examples_of
 from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, pooled_f1
-from hyperspy_stereo.training.engine import Batch, load_state, train
+from hyperspy_stereo.training.detector.tuning import tune
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import Scene
 from hyperspy_stereo.weights.weight_files import (
@@ -55,8 +46,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
 
 N_FOLDS = 2  # parts of the labels, each of which is held out once
-LEARNING_RATE = 1e-3
-LOSS = LossWeights(line_bce=1.0, line_dice=1.0, boundary_bce=0.5)
 
 
 @dataclass(frozen=True)
@@ -92,8 +81,6 @@ def adapt(
     weights: Any = None,
     steps: int = 240,
     show_progressbar: bool = True,
-    *,
-    unlabelled: Any = None,
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
@@ -114,17 +101,13 @@ def adapt(
     steps : int
         Steps of 8 crops in each of the three trainings: about a minute each time.
     show_progressbar : bool
-    unlabelled : sequence of arrays, signals or paths, optional
-        Further images of the same microscope. The detector is first trained for `steps` more
-        steps to find its own lines in them while a quarter of each image is hidden; then they
-        accompany the labelled ones, with these lines. The result applies to their like too.
+        Whether to show the progress of the training.
 
     Raises
     ------
     ValueError
-        If there are no labels, a file is not a labelme file, or `unlabelled` contains anything
-        but grey images or shows the detector no line. Before any training, if `to` would replace
-        the labels, the starting weights, or any other file than a detector's weights.
+        If there are no labels, or a file is not a labelme file. Before any training, if `to` would
+        replace the labels, the starting weights, or any other file than a detector's weights.
 
     Warns
     -----
@@ -139,6 +122,8 @@ def adapt(
     labels = [labels] if isinstance(labels, str | Path) else list(labels)
     if not labels:
         raise ValueError("There are no labels: give editors, their maps, or labelme files.")
+    if steps < 1:
+        raise ValueError(f"steps is {steps}; give at least 1, or leave it out.")
     name = weights_name(weights)
     check_target(to, "detector")
     if Path(to).exists() and Path(to).samefile(file_of(name, "detector")):
@@ -147,7 +132,6 @@ def adapt(
             "adapted ones another name."
         )
     scenes = [_scene(label) for label in labels]
-    images = [] if unlabelled is None else unlabelled_images(unlabelled)
     _, info = detector_info(name)
     state, _ = load_weights(name, "detector")
     start_state, earlier_state = split_state(state)
@@ -160,10 +144,6 @@ def adapt(
         # Without any earlier adaptation, which the new one replaces.
         plain = save_weights(Path(folder) / "start.safetensors", start_state, about)
         groups = [examples_of(scene, plain) for scene in scenes]
-        is_shown = show_progressbar and bool(images)
-        with tqdm(images, "Unlabelled images", leave=False, disable=not is_shown) as shown:
-            guessed_scenes = model_labelled(shown, name) if images else []
-        guessed = [example for scene in guessed_scenes for example in examples_of(scene, plain)]
     labelled = [example for group in groups for example in group]
     if not any(example.true_centre.any() for example in labelled):
         raise ValueError("The labels contain no dislocation outside the areas called 'ignore'.")
@@ -173,9 +153,9 @@ def adapt(
         plain_state, plain_info = load_weights(PLAIN.value, "detector")
     model = ResidualUNet(**plain_info["architecture"])
     model.load_state_dict(plain_state)
-    appearances = _appearances(model, groups + [[example] for example in guessed])
+    appearances = _appearances(model, groups)
     model.load_state_dict(earlier_state or plain_state)
-    model, answers = _cross_train(model, groups, guessed, steps, show_progressbar)
+    model, answers = _cross_train(model, groups, steps, show_progressbar)
 
     # On an image that it has learned, the copy alone would always win.
     fractions = FRACTIONS if answers else FRACTIONS[:1]
@@ -209,25 +189,19 @@ def _appearances(start: ResidualUNet, groups: Sequence[Sequence[Example]]) -> np
 
 
 def _cross_train(
-    model: ResidualUNet,
-    groups: Sequence[Sequence[Example]],
-    guessed: Sequence[Example],
-    steps: int,
-    show_progressbar: bool,
+    model: ResidualUNet, groups: Sequence[Sequence[Example]], steps: int, show_progressbar: bool
 ) -> tuple[ResidualUNet, dict[Example, Maps]]:
     """Return a copy that has learned all groups, and each one's maps from a copy that has not."""
     labelled = [example for group in groups for example in group]
     n_folds = N_FOLDS if len(groups) > 1 else 0
-    n_steps = steps * (n_folds + 1 + bool(guessed))
+    n_steps = steps * (n_folds + 1)
     answers: dict[Example, Maps] = {}
     with tqdm(total=n_steps, unit="step", disable=not show_progressbar) as bar:
-        if guessed:
-            model = _trained(model, [guessed], steps, bar, masked=True)
         for fold in range(n_folds):
             held_out = [example for group in groups[fold::n_folds] for example in group]
             learned = [example for example in labelled if example not in held_out]
-            answers |= _answers(_trained(model, [learned, guessed], steps, bar), held_out)
-        return _trained(model, [labelled, guessed], steps, bar), answers
+            answers |= _answers(tune(model, learned, steps, bar.update), held_out)
+        return tune(model, labelled, steps, bar.update), answers
 
 
 def _held_out_lines(
@@ -240,42 +214,6 @@ def _held_out_lines(
         for example in group:
             lines[example], _ = adaptation.merge(example.start, answers[example], likeness)
     return lines
-
-
-def _trained(
-    start: ResidualUNet,
-    pools: Sequence[Sequence[Example]],
-    steps: int,
-    bar: tqdm,
-    masked: bool = False,
-) -> ResidualUNet:
-    """Return a copy of a network that has learned crops from each pool equally often."""
-    pools = [pool for pool in pools if pool]
-
-    def batch(step: int) -> Batch:
-        bar.update()
-        arrays = draw_batch(pools, np.random.default_rng(step))
-        return arrays | {"image": hide_patches(arrays["image"], step)} if masked else arrays
-
-    settings = EngineSettings(
-        steps=steps,
-        learning_rate=LEARNING_RATE,
-        warmup=10,
-        ema=0.95,
-        threads=torch.get_num_threads(),
-        validate_every=steps,
-    )
-    with tempfile.TemporaryDirectory() as folder:
-        train(deepcopy(start), batch, _loss, settings, folder)
-        model = deepcopy(start)
-        model.load_state_dict(load_state(Path(folder) / "best.safetensors")[0])
-    return model
-
-
-def _loss(network: ResidualUNet, batch: Batch) -> dict[str, torch.Tensor]:
-    network.eval()  # a few images would spoil the statistics of the batch norms
-    logits = network(batch["image"])
-    return detector_loss(logits, batch["line"], batch["boundary"], batch["weight"], LOSS)
 
 
 def _answers(model: ResidualUNet, examples: Sequence[Example]) -> dict[Example, Maps]:

@@ -118,17 +118,10 @@ def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
     return examples
 
 
-def draw_batch(
-    pools: Sequence[Sequence[Example]], rng: np.random.Generator
-) -> dict[str, np.ndarray]:
-    """Return random crops, from the pools in turn."""
-    crops = []
-    for number in range(N_CROPS):
-        pool = pools[number % len(pools)]
-        crops.append(_draw_crop(pool[int(rng.integers(len(pool)))], rng))
-    layers = np.stack(crops)
-    targets = {"line": layers[:, 2], "boundary": layers[:, 3], "weight": layers[:, 4]}
-    return {"image": layers[:, :2]} | targets
+def draw_batch(examples: Sequence[Example], rng: np.random.Generator) -> np.ndarray:
+    """Return random crops (n, 5, h, w) of the `layers` of some examples."""
+    crops = [_draw_crop(examples[int(rng.integers(len(examples)))], rng) for _ in range(N_CROPS)]
+    return np.stack(crops)
 
 
 def _draw_crop(example: Example, rng: np.random.Generator) -> np.ndarray:

@@ -8,6 +8,7 @@ from safetensors.numpy import load_file
 from scipy import ndimage as ndi
 from skimage.io import imsave
 
+from benchmarks.training.config import EngineSettings
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import started
 from benchmarks.training.evaluation.scores import line_scores
@@ -16,8 +17,7 @@ from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.adaptation import Adaptation
 from hyperspy_stereo.lines.detection.detector_weights import calibrated
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.detector import adapting, examples, masking, refitting
+from hyperspy_stereo.training.detector import adapting, examples, refitting
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import LINE
 from hyperspy_stereo.weights import load_weights, save_weights
@@ -175,47 +175,6 @@ def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
     assert "second picture" in repr(alone)
     with pytest.raises(ValueError, match="no labels"):
         adapting.adapt([], tmp_path / "none.safetensors")
-
-
-@pytest.mark.slow
-def test_unlabelled_images_are_learned_first_behind_a_mask(
-    quick, tiny_detector, tmp_path, monkeypatch
-):
-    hidden = []
-
-    def watched(images, seed):
-        masked = masking.hide_patches(images, seed)
-        hidden.append(np.mean(masked != images))
-        return masked
-
-    monkeypatch.setattr(adapting, "hide_patches", watched)
-    (image, mask), (other, _) = picture(0), picture(1)
-    imsave(tmp_path / "other.png", other.clip(0, 255).astype(np.uint8))
-    labels = [labelled_pair(image, image, mask)]
-    given = {"weights": tiny_detector, "steps": 2, "show_progressbar": False}
-    plain = adapting.adapt(labels, tmp_path / "plain.safetensors", **given)
-    assert not hidden
-    unlabelled = [other, tmp_path / "other.png"]
-    mine = adapting.adapt(labels, tmp_path / "mine.safetensors", unlabelled=unlabelled, **given)
-    assert hidden == pytest.approx([masking.HIDDEN_FRACTION] * 2, abs=0.12)
-    first, second = (load_file(each.path) for each in (plain, mine))
-    assert any((first[name] != second[name]).any() for name in first)
-
-
-def test_unlabelled_images_are_checked_before_any_training():
-    image, _ = picture(0)
-    pair = StereoPair.from_images(image, image, stereo_angle=4)
-    assert len(masking.unlabelled_images(pair)) == 2
-    assert len(masking.unlabelled_images([image, pair, np.stack([image] * 3)])) == 6
-    for bad, message in (
-        ([], "is empty"),
-        (5, "give grey images"),
-        (np.ones((64, 64, 3)), "give grey images"),
-        ([image, image * np.nan], "image 1 contains .* NaN"),
-        (np.ones((64, 64)), "shows nothing"),
-    ):
-        with pytest.raises(ValueError, match=message):
-            masking.unlabelled_images(bad)
 
 
 @pytest.mark.parametrize(("line_level", "scratch_level"), [(0.28, 0.1), (0.9, 0.52)])

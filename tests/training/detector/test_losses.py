@@ -1,7 +1,7 @@
 import pytest
 import torch
 
-from hyperspy_stereo.training.detector.losses import (
+from benchmarks.training.detector.losses import (
     LossWeights,
     cldice,
     cross_entropy,

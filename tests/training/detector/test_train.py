@@ -7,11 +7,11 @@ import pytest
 import torch
 
 from benchmarks.training.commands import main
+from benchmarks.training.config import save_config
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import batches_of, inventory, run
+from benchmarks.training.engine import load_state
 from benchmarks.training.stored_configs import load_config
-from hyperspy_stereo.training.config import save_config
-from hyperspy_stereo.training.engine import load_state
 
 ARRAYS = {
     "clean": np.float16,

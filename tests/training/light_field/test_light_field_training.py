@@ -10,6 +10,8 @@ import torch
 from skimage import io
 
 from benchmarks.training.commands import main
+from benchmarks.training.config import EngineSettings
+from benchmarks.training.engine import learning_rate
 from benchmarks.training.light_field.crops import Crops
 from benchmarks.training.light_field.losses import _kind_loss, loss
 from benchmarks.training.light_field.store import SceneStore
@@ -19,8 +21,6 @@ from benchmarks.training.muon import orthogonalised
 from benchmarks.training.stored_configs import load_config
 from benchmarks.training.winograd import use_winograd
 from hyperspy_stereo.engines.light_field.core_networks import DEFAULT_WEIGHTS, load_network
-from hyperspy_stereo.training.config import EngineSettings
-from hyperspy_stereo.training.engine import learning_rate
 
 
 def test_updates_are_orthogonal():

@@ -6,6 +6,8 @@ import numpy as np
 import pytest
 import torch
 
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.engine import load_state
 from benchmarks.training.export import export_scm
 from benchmarks.training.recipe.shards import SeedRanges, write_shard
 from benchmarks.training.scm.train import (
@@ -21,8 +23,6 @@ from benchmarks.training.scm.train import (
 )
 from benchmarks.training.stored_configs import CONFIGS, load_config
 from hyperspy_stereo.lines import raw_disparity
-from hyperspy_stereo.training.config import EngineSettings, save_config
-from hyperspy_stereo.training.engine import load_state
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene
 
 

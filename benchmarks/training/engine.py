@@ -23,9 +23,9 @@ import torch
 from safetensors import safe_open
 from safetensors.torch import load_file, save_file
 
+from benchmarks.training.config import EngineSettings, read_config
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.neural.device import working_precision
-from hyperspy_stereo.training.config import EngineSettings, read_config
 
 LOGGER = logging.getLogger(__name__)
 Batch = Mapping[str, Any]

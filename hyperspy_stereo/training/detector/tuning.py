@@ -1,0 +1,84 @@
+"""Trains a copy of a U-Net further, on random crops of labelled images."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from copy import deepcopy
+
+import numpy as np
+import torch
+from torch import Tensor
+from torch.nn import functional
+
+from hyperspy_stereo.neural.device import working_precision
+from hyperspy_stereo.neural.unet import ResidualUNet
+from hyperspy_stereo.training.detector.examples import Example, draw_batch
+
+LEARNING_RATE = 1e-3
+WARMUP_STEPS = 10
+FINAL_RATE_FRACTION = 0.01
+WEIGHT_DECAY = 1e-4  # of kernels, and not of biases and norms
+MAX_GRADIENT_NORM = 1.0
+AVERAGE_DECAY = 0.95  # per step, of the moving average of the weights
+BOUNDARY_WEIGHT = 0.5  # in the loss
+
+
+def tune(
+    start: ResidualUNet, examples: Sequence[Example], steps: int, on_step: Callable[[], object]
+) -> ResidualUNet:
+    """Return the moving average of a copy of a network that learns some examples."""
+    device = "cuda" if torch.cuda.is_available() else "cpu"
+    is_bfloat16 = working_precision(device) == torch.bfloat16
+    network = deepcopy(start).to(device)
+    network.eval()  # a few images would spoil the statistics of the batch norms
+    kernels = [each for each in network.parameters() if each.ndim > 1]
+    for kernel in kernels:
+        kernel.data = kernel.data.contiguous(memory_format=torch.channels_last)
+    average = deepcopy(network).requires_grad_(False)
+    others = [each for each in network.parameters() if each.ndim == 1]
+    optimiser = torch.optim.AdamW(
+        [{"params": kernels, "weight_decay": WEIGHT_DECAY}, {"params": others, "weight_decay": 0.0}]
+    )
+
+    for step in range(steps):
+        crops = torch.from_numpy(draw_batch(examples, np.random.default_rng(step))).to(device)
+        with torch.autocast(device, torch.bfloat16, enabled=is_bfloat16):
+            logits = network(crops[:, :2].contiguous(memory_format=torch.channels_last))
+        optimiser.zero_grad()
+        _measure_loss(logits.float(), *crops[:, 2:].unbind(1)).backward()
+        torch.nn.utils.clip_grad_norm_(network.parameters(), MAX_GRADIENT_NORM)
+        for group in optimiser.param_groups:
+            group["lr"] = _learning_rate(step, steps)
+        optimiser.step()
+
+        decay = min(AVERAGE_DECAY, (1 + step) / (10 + step))
+        for mean, value in zip(average.parameters(), network.parameters(), strict=True):
+            mean.lerp_(value.detach(), 1 - decay)
+        on_step()
+    return average.cpu()
+
+
+def _learning_rate(step: int, steps: int) -> float:
+    """Return the rate of a step: a linear warm-up, then half a cosine."""
+    if step < WARMUP_STEPS:
+        return LEARNING_RATE * (step + 1) / WARMUP_STEPS
+    progress = (step - WARMUP_STEPS) / (steps - WARMUP_STEPS)
+    fall = 0.5 * (1 + math.cos(math.pi * progress))
+    return LEARNING_RATE * (FINAL_RATE_FRACTION + (1 - FINAL_RATE_FRACTION) * fall)
+
+
+def _measure_loss(logits: Tensor, line: Tensor, boundary: Tensor, weight: Tensor) -> Tensor:
+    """Return the cross-entropies of lines and of boundaries, plus the Dice loss of the lines."""
+
+    def cross_entropy(logit: Tensor, target: Tensor) -> Tensor:
+        terms = functional.binary_cross_entropy_with_logits(logit, target, reduction="none")
+        return (terms * weight).sum() / weight.sum()
+
+    line_logit = logits[:, 0]
+    line_entropy = cross_entropy(line_logit, line)
+    probability = line_logit.sigmoid()
+    overlap = (weight * probability * line).sum()
+    total = (weight * (probability + line)).sum()
+    dice_loss = 1 - (2 * overlap + 1e-3) / (total + 1e-3)
+    return line_entropy + dice_loss + BOUNDARY_WEIGHT * cross_entropy(logits[:, 1], boundary)
