@@ -32,7 +32,7 @@ STORED_FUNCTIONS = (
     "engines.light_field.volume.find_cores",
     "lines.detection.area.lettering.find_lettering",
     "lines.detection.finding.find_lines",
-    "lines.detection.judging.find_clutter",
+    "lines.detection.finding.find_clutter",
     "lines.fit.refine.refine_lines",
     "lines.matching.match.match_views",
     "engines.multiview.notes.indexings.find_indexings",

@@ -14,8 +14,13 @@ from benchmarks.detection.scenes.foil import CLUTTER_BITS, IGNORE, LINE, UNCHECK
 from benchmarks.detection.scenes.measured import TEACHER
 from benchmarks.detection.scenes.store import MIN_RIDGE_PROBABILITY, N_CELLS, UNCHECKED_WEIGHT
 from benchmarks.training.muon import Muon
+from hyperspy_stereo.lines.detection.context_network import (
+    CLUTTER,
+    CLUTTER_GRID,
+    DISLOCATION,
+    RIDGE,
+)
 from hyperspy_stereo.lines.detection.network import normalised
-from hyperspy_stereo.lines.detection.verdicts import CLUTTER, CLUTTER_GRID, DISLOCATION, RIDGE
 from hyperspy_stereo.neural.context_unet import ContextUNet
 from hyperspy_stereo.neural.device import working_precision
 from hyperspy_stereo.neural.dinov2 import N_FEATURES

@@ -18,6 +18,7 @@ from sklearn.isotonic import IsotonicRegression
 from sklearn.neural_network import MLPClassifier, MLPRegressor
 
 from benchmarks.training.recipe.augment import pair_sample
+from benchmarks.training.recipe.kept import kept_scene
 from benchmarks.training.recipe.shards import renderer_of
 from benchmarks.training.seeds import CALIBRATION
 from hyperspy_stereo.files.writing import check_writable, write_file
@@ -33,7 +34,7 @@ from hyperspy_stereo.simulation.geometric.scenes import (
     erase_pieces,
     stereo_scene,
 )
-from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, kept_scene
+from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 
 LOGGER = logging.getLogger(__name__)
 FOLDER = Path(confidence.__file__).parent

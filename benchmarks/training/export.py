@@ -53,7 +53,7 @@ def export_detector(
         The run: ``config.json``, ``data.json``, ``log.csv``, ``checkpoint.json``. The reliability
         diagram is written there.
     name : str
-        Name of the weights, such as "detector-lines-1"; a number at its end is the version.
+        Name of the weights, such as "detector-lines-2"; a number at its end is the version.
     to : str or Path, optional
         Folder to write to; by default that of the package's weights.
     snapshot : str or Path, optional

@@ -47,4 +47,8 @@ def method_options(
 def collect_options(method: Callable, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return the keyword-only `arguments` of a call of a method that are not their defaults."""
     defaults = inspect.unwrap(method).__kwdefaults__
-    return {name: arguments[name] for name in defaults if arguments[name] is not defaults[name]}
+    return {
+        name: arguments[name]
+        for name, default in defaults.items()
+        if type(arguments[name]) is not type(default) or arguments[name] != default
+    }

@@ -450,16 +450,14 @@ class StereoPair(ViewStack):
         units: str | None = None,
         roi: Any = None,
         polarity: str | None = None,
-        mode: str | None = None,
-        holes: bool | None = None,
-        scales: str | float | Sequence[float] | None = None,
-        augment: bool | None = None,
-        second_look: bool | None = None,
-        straight_boundaries: bool | None = None,
-        bundles: bool | None = None,
+        holes: bool = True,
+        scales: str | float | Sequence[float] = "auto",
+        augment: bool = False,
+        second_look: bool = True,
+        straight_boundaries: bool = True,
         artefacts: str | os.PathLike | None = None,
         device: str | None = None,
-        sensitivity: float | None = None,
+        sensitivity: float = 1.0,
         sigmas: Sequence[float] | None = None,
     ) -> DislocationMap:
         """Find the dislocation lines in every view.
@@ -485,25 +483,22 @@ class StereoPair(ViewStack):
             Part of the image whose lines are wanted, in the unit of the axes.
         polarity : {"auto", "dark", "bright"}, optional
             Contrast of the lines. By default "unet" measures it, and "ridge" takes them to be dark.
-        mode : str, optional
-            Imaging mode, such as "BF-TEM", which tells a U-Net without DINOv2 the polarity.
-        holes : bool, optional
+        holes : bool
             False keeps the even areas that are otherwise excluded as vacuum or as opaque.
-        scales : float or sequence of float, optional
-            Factors by which "unet" enlarges the image. By default the width of the lines decides.
-        augment : bool, optional
+        scales : "auto", float or sequence of float
+            Factors by which "unet" enlarges the image. With "auto" the width of the lines decides.
+        augment : bool
             True makes more passes of "unet", which is slower and a little better.
-        second_look : bool, optional
-            False saves the pass of "unet" over a reduced copy of the image.
-        straight_boundaries : bool, optional
+        second_look : bool
+            False saves a pass of "unet": over a reduced copy of the image, or without DINOv2 over
+            enlarged fringes, which may be a bundle of lines.
+        straight_boundaries : bool
             False counts lines that run straight from edge to edge, as misfit dislocations do.
-        bundles : bool, optional
-            False saves the enlarged look at fringes that may be a bundle of lines.
         artefacts : str or path, optional
             Folder with the model ``facebook/dinov2-small``, which is otherwise downloaded once.
         device : str, optional
             Where PyTorch computes, such as "cuda". By default the processor.
-        sensitivity : float, optional
+        sensitivity : float
             Divides the thresholds of "ridge": 2 finds fainter lines, and more noise.
         sigmas : sequence of float, optional
             Gaussian sigmas in px of the profiles that "ridge" looks for.
@@ -535,7 +530,7 @@ class StereoPair(ViewStack):
         With "auto", the lines of an unchanged pair of ``virtual_stereo()`` are found in the whole
         light field of its scan. Segments of known radii, and the layout "pair", are read as a
         coarse light field. Either way the map has two views and the depths of their lines, but no
-        boundaries. An option of "unet" chooses that method instead.
+        boundaries. An option of "unet" that differs from its default chooses that method instead.
 
         The two views in a map of segments are the means of those at either end of the Kikuchi
         line; ``metadata.Stereo.Segments`` says which. "unet" and "ridge" use no others, and warn.

@@ -55,6 +55,14 @@ def test_what_decided_the_result_is_written_down(pair, tiny_detector):
     assert not ridges.has_item("weights")
 
 
+def test_an_option_at_its_default_is_as_if_left_out(pair):
+    maps = pair.detect_dislocations("ridge", scales="auto", augment=False, sensitivity=1.0)
+    assert np.array_equal(maps.data, pair.detect_dislocations("ridge").data)
+    assert not maps.metadata.Stereo.Detection.has_item("sensitivity")
+    with pytest.raises(ValueError, match="augment is an option of method='unet'"):
+        pair.detect_dislocations("ridge", augment=True)
+
+
 @pytest.mark.filterwarnings("ignore::FutureWarning")
 @pytest.mark.parametrize("ending", ["hspy", "zspy"])
 def test_metadata_survive_slicing_and_saving(pair, tiny_detector, tmp_path, ending):

@@ -78,7 +78,7 @@ def _label_by_tracing(image: np.ndarray, traced: Traced) -> Base:
 def _label_by_teacher(image: np.ndarray) -> Base:
     teacher = load_detector(TEACHER)
     image = _reduce(image, min(choose_scale(image, np.ones(image.shape, bool), teacher).factor, 1))
-    probability = teacher.look(image)[0]
+    probability = teacher.predict(image)[0]
     is_line = _keep_long(probability > MIN_SURE_PROBABILITY, MIN_SURE_LENGTH_PX)
     to_line = measure_distance(is_line)
     is_unsure = _keep_long(probability > MIN_UNSURE_PROBABILITY, MIN_UNSURE_LENGTH_PX)

@@ -11,7 +11,7 @@ from scipy import ndimage
 from benchmarks.detection import lettered_scenes as letters
 from benchmarks.detection.scenes.foil import IGNORE, LETTERING, LINE, SIDE_PX, X, Y, sometimes
 from benchmarks.training.recipe.noise import acquire, random_recording
-from hyperspy_stereo.lines.detection.judging import blur_filling
+from hyperspy_stereo.lines.detection.area.valid_area import blur_filling
 from hyperspy_stereo.lines.detection.scale import reduce_image
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 

@@ -86,7 +86,7 @@ def _label(
     is_particle: np.ndarray,
 ) -> Base:
     """Label the image of each core where the plain U-Net traces one, and else a clear core."""
-    is_traced = skeletonize(load_detector(TEACHER).look(image)[0] > MIN_PROBABILITY)
+    is_traced = skeletonize(load_detector(TEACHER).predict(image)[0] > MIN_PROBABILITY)
     is_line = is_traced & (to_core <= MAX_OFFSET_PX)
     ridges = measure_ridges(image)
     texture = np.median(np.abs(ridges[image < np.percentile(image, 70)])) * 1.5

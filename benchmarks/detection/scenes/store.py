@@ -54,7 +54,7 @@ def open_scenes(folder: Path) -> list[np.ndarray]:
 
 def _prepare(seed: int, sources: Sources) -> tuple[np.ndarray, ...]:
     image, label = compose_scene(seed, sources)
-    probability = load_detector(TEACHER).look(image.astype(np.float32))[0]
+    probability = load_detector(TEACHER).predict(image.astype(np.float32))[0]
     is_near_line = ndimage.maximum_filter(label & (LINE | IGNORE) > 0, 2 * CLEARANCE_PX - 1)
     look_alike = probability * ~is_near_line
     if np.random.default_rng([seed, 1]).random() < BRIGHT_FRACTION:

@@ -13,6 +13,7 @@ import torch
 from benchmarks.training.detector.config import ValidationSettings
 from benchmarks.training.evaluation.crude import crude_noise, crude_pair, crude_scene
 from benchmarks.training.evaluation.scores import line_scores, mask_scores, reliability_of
+from benchmarks.training.recipe.kept import kept_scene
 from benchmarks.training.recipe.noise import acquire
 from benchmarks.training.recipe.physical import physical_scene
 from benchmarks.training.seeds import CALIBRATION, CRUDE, VALID
@@ -20,7 +21,7 @@ from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, fit_calibration
 from hyperspy_stereo.lines.detection.neural_detector import normalised, unet_probability
 from hyperspy_stereo.training.detector.refitting import scored_pixels
-from hyperspy_stereo.training.recipe.scene import BOUNDARY, LINE, Scene, kept_scene
+from hyperspy_stereo.training.recipe.scene import BOUNDARY, LINE, Scene
 from hyperspy_stereo.weights.weight_files import save_weights
 
 Picture = tuple[np.ndarray, np.ndarray]  #: a view, or a probability, with its labels

@@ -18,13 +18,14 @@ from scipy.spatial import cKDTree
 
 from benchmarks.training.recipe.apparent import apparent_lines
 from benchmarks.training.recipe.augment import drowned
+from benchmarks.training.recipe.kept import kept
 from benchmarks.training.recipe.physical import scene_of
 from benchmarks.training.seeds import FROZEN
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
 from hyperspy_stereo.simulation.specimens.random import random_specimen
 from hyperspy_stereo.topology.masks import near
-from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene, kept, near_points
+from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene, near_points
 
 FOLDER = Path("training_data/frozen")  #: where pairs are kept once they are made
 SAMPLES = 96  #: incidences for a detector at most: enough for the fringes of nearly all of them

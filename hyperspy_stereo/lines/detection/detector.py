@@ -1,4 +1,4 @@
-"""The networks of some detector weights, ready to look at an image."""
+"""The networks of some detector weights, ready to read an image."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.lines.detection.adaptation import Adaptation, split_state
+from hyperspy_stereo.lines.detection.context_network import ContextNetwork
 from hyperspy_stereo.lines.detection.detector_weights import (
     KIND,
     PLAIN,
@@ -21,7 +22,6 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     weights_name,
 )
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
-from hyperspy_stereo.lines.detection.verdicts import Judge
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.dinov2 import MODEL, load_encoder
 from hyperspy_stereo.neural.tiles import in_tiles
@@ -37,19 +37,19 @@ class Detector:
     Attributes
     ----------
     network : Network
-        A plain U-Net. Beside a `judge`, it only takes the quick samples that choose a scale.
+        A plain U-Net. Beside a `context`, it only takes the quick samples that choose a scale.
     info : dict
         The JSON of the weights.
     calibrations : (dict, dict)
         Tables for the probabilities of lines and of boundaries.
-    judge : Judge, optional
+    context : ContextNetwork, optional
         The network that asks DINOv2, and finds the lines, if the weights have one.
     """
 
     network: Network
     info: dict[str, Any]
     calibrations: tuple[dict[str, Any], dict[str, Any]]
-    judge: Judge | None = None
+    context: ContextNetwork | None = None
 
     @property
     def threshold(self) -> float:
@@ -60,10 +60,10 @@ class Detector:
     def prefers_dark_lines(self) -> bool:
         """Whether bright lines are inverted for it; a user's own network sees them as they are."""
         is_shipped = self.info["name"] in [each.value for each in DetectorWeights]
-        return is_shipped or self.judge is not None or self.network.adapted is not None
+        return is_shipped or self.context is not None or self.network.adapted is not None
 
-    def look(self, image: np.ndarray) -> Maps:
-        """Return the raw probabilities of lines and of boundaries from one pass over an image."""
+    def predict(self, image: np.ndarray) -> Maps:
+        """Return the raw probabilities of lines and of boundaries from one pass of the U-Net."""
         line, boundary = in_tiles(self.network, normalised(image), multiple=self.network.multiple)
         return line, boundary
 
@@ -116,11 +116,11 @@ def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
 
     state, info = load_weights(path, KIND)
     start_state, adapted_state = split_state(state)
-    judge = None
+    context = None
     if ENCODER in info:
         with_context = _build(ContextUNet, info["architecture"], path)
         restore(with_context, start_state, path.stem)
-        judge = Judge(with_context, device)
+        context = ContextNetwork(with_context, device)
         start_state, plain_info = load_weights(PLAIN.value, KIND)
         module = ResidualUNet(**plain_info["architecture"])
     else:
@@ -136,7 +136,7 @@ def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
         Adaptation.from_info(info)  # refuses a damaged entry before any work is done
         restore(module, adapted_state, path.stem)
         network.adapted = Network(folded(module), device)
-    return Detector(network, info, _calibrations(info), judge)
+    return Detector(network, info, _calibrations(info), context)
 
 
 def _build[Module](kind: type[Module], architecture: dict[str, Any], path: Path) -> Module:

@@ -134,8 +134,6 @@ class DetectorWeights(Enum):
         Lines and five kinds of clutter, from a U-Net that is told what DINOv2 sees.
     LINES_2 : DetectorWeights
         Lines and boundaries from a U-Net alone, which needs no download. It reads views of scans.
-    LINES_1 : DetectorWeights
-        Its predecessor, trained on simulated views only.
     DEFAULT : DetectorWeights
         What reads micrographs where nothing is said.
 
@@ -147,7 +145,6 @@ class DetectorWeights(Enum):
     'detector-lines-2.safetensors'
     """
 
-    LINES_1 = "detector-lines-1"
     LINES_2 = "detector-lines-2"
     LINES_3 = "detector-lines-3"
     DEFAULT = LINES_3

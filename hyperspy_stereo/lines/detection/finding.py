@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 from scipy import ndimage
+from scipy.special import expit
 
-from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.burnt_in import picture_rows
 from hyperspy_stereo.image.ridge_detector import (
     RIM,
@@ -19,7 +19,8 @@ from hyperspy_stereo.image.ridge_detector import (
     check_image,
     ridge_probability,
 )
-from hyperspy_stereo.lines.detection.adapted_look import measure_likeness, with_adapted
+from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.lines.detection.adaptation import measure_likeness, with_adapted
 from hyperspy_stereo.lines.detection.area.valid_area import (
     exclude_invalid,
     exclude_outside,
@@ -28,17 +29,17 @@ from hyperspy_stereo.lines.detection.area.valid_area import (
     with_rim,
 )
 from hyperspy_stereo.lines.detection.causes import Cause
-from hyperspy_stereo.lines.detection.detector import Detector, Weights, load_detector
-from hyperspy_stereo.lines.detection.enlarging import enlarge_labels, enlarge_lines
-from hyperspy_stereo.lines.detection.judging import (
-    blur_filling,
-    list_scales,
-    sort_ridges,
-    take_looks,
+from hyperspy_stereo.lines.detection.context_network import (
+    MIN_UNSURE_PROBABILITY,
+    SECOND_SCALE,
+    predict_with_context,
 )
-from hyperspy_stereo.lines.detection.looks import Looks
+from hyperspy_stereo.lines.detection.detector import Detector, Weights, load_detector
+from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
+from hyperspy_stereo.lines.detection.enlarging import enlarge_labels, enlarge_lines
 from hyperspy_stereo.lines.detection.network import Maps, scale_shape
 from hyperspy_stereo.lines.detection.pieces import Pieces, trace_pieces
+from hyperspy_stereo.lines.detection.plain_passes import predict_alone
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
     BRIGHT,
@@ -152,6 +153,27 @@ class ImageLines:
         return trace_pieces(self.line, self.boundary, self.causes, self.threshold, scale)
 
 
+@dataclass(frozen=True, eq=False)
+class View:
+    """An `image` in working pixels as the networks read it, and where it `is_dead`.
+
+    They see it with an `enlargement` of 1 or more, unless there are `given_scales`.
+    """
+
+    image: np.ndarray
+    is_dead: np.ndarray
+    enlargement: float
+    given_scales: list[float]
+    is_polarity_known: bool
+
+    @cached_property
+    def is_live(self) -> np.ndarray:
+        """Mask of the pixels that may show a line; none runs along the edge of a dead area."""
+        if not self.is_dead.any():
+            return ~self.is_dead
+        return ndimage.distance_transform_edt(~self.is_dead) > RIM
+
+
 def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> ImageLines:
     """Return the lines of a micrograph (H, W), and all that was decided on the way."""
     detector = load_detector(settings.weights, settings.device)
@@ -171,22 +193,33 @@ def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> Image
     if known.is_valid is None:
         area = area.without_rim(round(RIM / reduction))
 
-    # The polarity. A judge needs none, but an image and its negative must get the same passes.
-    is_judged = reduce_mask(area.is_wanted, is_dead.shape) & ~is_dead
-    is_open = detector.judge is not None and known.polarity == AUTOMATIC
+    # The polarity. With DINOv2 the lines tell it, but an image and its negative need equal passes.
+    is_counted = reduce_mask(area.is_wanted, is_dead.shape) & ~is_dead
+    is_open = detector.context is not None and known.polarity == AUTOMATIC
     if is_open:
         polarity = Polarity(has_dark_details(working), 0.0)
     else:
         expected = known.expects_dark_lines
-        polarity = decide_polarity(working, is_judged, known.polarity, expected, detector)
+        polarity = decide_polarity(working, is_counted, known.polarity, expected, detector)
 
-    # The detection.
-    view = _View(working, is_dead, polarity.is_dark, not is_open, scale.factor / reduction)
+    # The prediction.
+    is_inverted = detector.prefers_dark_lines and not polarity.is_dark
+    view = View(
+        -working if is_inverted else working,
+        is_dead,
+        enlargement=scale.factor / reduction,
+        given_scales=[each / reduction for each in given_scales],
+        is_polarity_known=not is_open,
+    )
+    maps, removed = _predict(detector, view, settings)
     likeness = measure_likeness(area.image, area.is_visible, detector)
-    scales = [each / reduction for each in given_scales]
-    (line, boundary), removed = _detect(view, detector, scales, likeness, settings)
+    if likeness > 0:
+        maps = with_adapted(working, maps, view.enlargement, detector, likeness)
+        removed[maps[0] > detector.threshold] = Cause.NONE
+    line, boundary = (np.asarray(each * view.is_live, np.float32) for each in maps)
+    removed = removed * view.is_live
     if is_open:
-        polarity = read_polarity(working, is_judged * (line > detector.threshold))
+        polarity = read_polarity(working, is_counted * (line > detector.threshold))
 
     # Back to the given pixels, in which the result traces its lines and gives each piece a doubt.
     if reduction < 1:
@@ -205,6 +238,19 @@ def find_ridge_lines(image: np.ndarray, known: Known, settings: dict[str, Any]) 
     line, boundary = ridge_probability(area.image, valid=area.is_visible, **settings)
     decisions = Decisions(area.fraction, has_dark_lines=settings.get("polarity") != BRIGHT)
     return ImageLines(area.embed(line), area.embed(boundary), area.excluded, decisions, STRICT)
+
+
+def find_clutter(image: np.ndarray, paths: Sequence[np.ndarray], device: str | None) -> np.ndarray:
+    """Return which paths (n, 2) of an image with dark lines are almost surely no dislocation."""
+    if not paths:
+        return np.zeros(0, bool)
+    network = load_detector(DetectorWeights.DEFAULT, device).context
+    assert network is not None
+    # The paths are given, so the coarse pass will do, at a third of the time.
+    prediction = network.predict_at_scales(image, [SECOND_SCALE], is_polarity_known=True)
+    probability = expit(prediction.log_odds)
+    means = [nearest_values(probability, path).mean() for path in paths]
+    return np.less(means, MIN_UNSURE_PROBABILITY)
 
 
 @dataclass(frozen=True, eq=False)
@@ -269,52 +315,10 @@ def _surround(mask: np.ndarray) -> tuple[slice, slice]:
     return span(1), span(0)
 
 
-class _View(NamedTuple):
-    """An image in working pixels, which the detector sees with an `enlargement` of 1 or more."""
-
-    image: np.ndarray
-    is_dead: np.ndarray
-    has_dark_lines: bool
-    is_polarity_known: bool
-    enlargement: float
-
-
-def _detect(
-    view: _View, detector: Detector, scales: list[float], likeness: float, settings: UNetSettings
-) -> tuple[Maps, np.ndarray]:
+def _predict(detector: Detector, view: View, settings: UNetSettings) -> tuple[Maps, np.ndarray]:
     """Return the probabilities of lines and boundaries, and the `Cause` of each removed pixel."""
-    shape = view.image.shape
     if view.is_dead.all():
-        nothing = np.zeros(shape, np.float32)
-        return (nothing, nothing), np.zeros(shape, np.uint8)
-    is_live = ~view.is_dead
-    if view.is_dead.any():  # no line runs along the edge of a dead area
-        is_live = ndimage.distance_transform_edt(is_live) > RIM
-    is_inverted = detector.prefers_dark_lines and not view.has_dark_lines
-    image = -view.image if is_inverted else view.image
-
-    if detector.judge is None:
-        looks = Looks(detector, image)
-        if scales:
-            raw = looks.at_given_scales(scales, settings.augment)
-        else:
-            raw = looks.around_scale(view.enlargement, is_live, settings.augment, settings.bundles)
-        line, boundary = (each * is_live for each in detector.calibrate(raw))
-        removed = np.zeros(shape, np.uint8)
-        if settings.straight_boundaries:  # a U-Net alone does not see that far
-            is_straight = through_lines(line, boundary)
-            removed[is_straight & (line > detector.threshold)] = Cause.STRAIGHT
-            boundary = np.where(is_straight, np.maximum(line, boundary), boundary)
-            line = np.where(is_straight, 0, line)
-    else:
-        scales = scales or list_scales(view.enlargement, settings.second_look, settings.augment)
-        filled = blur_filling(image, view.is_dead)
-        verdicts = take_looks(detector.judge, filled, scales, view.is_polarity_known)
-        (line, boundary), removed = sort_ridges(verdicts, detector, settings.straight_boundaries)
-
-    if likeness > 0:
-        maps = line, boundary
-        line, boundary = with_adapted(view.image, maps, view.enlargement, detector, likeness)
-        removed[line > detector.threshold] = Cause.NONE
-    line, boundary = (np.asarray(each * is_live, np.float32) for each in (line, boundary))
-    return (line, boundary), removed * is_live
+        nothing = np.zeros(view.image.shape, np.float32)
+        return (nothing, nothing), np.zeros(view.image.shape, np.uint8)
+    predict = predict_alone if detector.context is None else predict_with_context
+    return predict(detector, view, settings)

@@ -61,7 +61,8 @@ def unet_probability(
         case it is a bundle of lines. Only with ``scales="auto"``.
     second_look : bool, default True
         Whether the default weights also see a reduced copy of the view, which takes a third as
-        long as the view itself. Only with ``scales="auto"``.
+        long as the view itself. False also saves the look at `bundles`. Only with
+        ``scales="auto"``.
     polarity : {"auto", "dark", "bright"}, default "auto"
         Whether lines are darker or brighter than their background; "auto" reads it from the lines
         of the view. Only a network that you have trained yourself sees the view as it is given.

@@ -7,7 +7,7 @@ which they have. Every step here gives an image and its negative exactly opposit
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 from scipy import ndimage
@@ -15,8 +15,10 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
-from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.neural.tiles import resized
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.detection.detector import Detector
 
 AUTOMATIC, DARK, BRIGHT = POLARITIES = ("auto", "dark", "bright")
 SAMPLE_SIDE_PX = 352  # of the part of an image that is judged
@@ -147,16 +149,16 @@ def _measure_balance(
 ) -> float:
     """Return the `Polarity.balance` of an image whose strongest details are dark."""
     contrast = _measure_contrast(image)
-    weights = _weigh_centre_lines(detector.look(image)[0]) * is_live
+    weights = _weigh_centre_lines(detector.predict(image)[0]) * is_live
     if is_expected and (balance := _balance(weights, contrast)) >= MIN_OBVIOUS_BALANCE:
         return balance
 
     # The networks favour dark lines, so that they must see both polarities.
-    if detector.judge is None:
-        weights += _weigh_centre_lines(detector.look(-image)[0])
+    if detector.context is None:
+        weights += _weigh_centre_lines(detector.predict(-image)[0])
     else:  # it leaves out slip traces and fringes, which have either polarity
         weights = sum(
-            _weigh_centre_lines(detector.judge.look(each).line) for each in (image, -image)
+            _weigh_centre_lines(detector.context.predict(each).line) for each in (image, -image)
         )
     return _balance(weights * is_live, contrast)
 

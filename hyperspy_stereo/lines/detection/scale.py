@@ -8,7 +8,7 @@ search starts from the usual width of a line in nm.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 from skimage.morphology import skeletonize
@@ -16,11 +16,13 @@ from skimage.morphology import skeletonize
 from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.noise.detail_limit import measure_detail_limit
 from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
-from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.lines.detection.line_width import line_width
 from hyperspy_stereo.lines.detection.network import scale_shape
 from hyperspy_stereo.lines.detection.polarity import has_dark_details
 from hyperspy_stereo.neural.tiles import binned, binned_maximum, reduce_mask, reduced
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.detection.detector import Detector
 
 MAX_SCALE = 2.0  # that is tried without being asked for
 MIN_SCALE = 1 / 23
@@ -193,7 +195,7 @@ def _take_sample(
     view, is_dead = reduce_image(image[window], is_valid[window], scale)
     if detector.prefers_dark_lines and not has_dark_details(view):
         view = -view  # the polarity is not known yet, and a negative must get the same scale
-    probability = np.where(is_dead, 0, detector.look(view)[0])
+    probability = np.where(is_dead, 0, detector.predict(view)[0])
     is_centre = skeletonize(probability > STRICT)
     positions = first + (np.argwhere(is_centre) + 0.5) / scale
     width = line_width(view, probability, STRICT, N_PROFILES * (3 if scale == 1 else 1))

@@ -25,7 +25,7 @@ from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.detection.features import Features
-from hyperspy_stereo.lines.detection.judging import find_clutter
+from hyperspy_stereo.lines.detection.finding import find_clutter
 from hyperspy_stereo.lines.detection.pieces import Pieces
 from hyperspy_stereo.lines.series.findings import (
     Kind,

@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo.image.inputs.checks import image_array, warn_if_constant
-from hyperspy_stereo.image.inputs.modes import checked_modes, expect_dark_lines, read_possible_modes
+from hyperspy_stereo.image.inputs.modes import expect_dark_lines, read_possible_modes
 from hyperspy_stereo.image.inputs.roi import describe_roi, mask_of_roi
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detection.causes import to_removed
@@ -54,10 +54,8 @@ OPTIONS = {
     "unet": (
         "artefacts",
         "augment",
-        "bundles",
         "device",
         "holes",
-        "mode",
         "polarity",
         "roi",
         "scales",
@@ -132,7 +130,7 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
             known,
             scales=settings.get("scales", AUTOMATIC),
             polarity=_polarity_of(pair, settings),
-            expects_dark_lines=_expect_dark_lines(pair, settings.get("mode")),
+            expects_dark_lines=expect_dark_lines(read_possible_modes(pair)),
         )
         if known.polarity == AUTOMATIC and known.expects_dark_lines is not None:
             record["polarity_of_mode"] = DARK if known.expects_dark_lines else BRIGHT
@@ -158,12 +156,6 @@ def _polarity_of(views: ViewStack, settings: dict) -> str:
     # In the views of a scan, one line is dark in places and bright in others: none is inverted.
     default = AUTOMATIC if bears_text(views) or views.n_views == 1 else DARK
     return check_polarity(settings.get("polarity", default))
-
-
-def _expect_dark_lines(views: ViewStack, typed_mode: Any) -> bool | None:
-    """Return whether the typed mode, or else the file's, has dark lines; None if it is unknown."""
-    (mode,) = checked_modes(typed_mode, 1)
-    return expect_dark_lines([mode] if mode else read_possible_modes(views))
 
 
 def bears_text(views: ViewStack) -> bool:

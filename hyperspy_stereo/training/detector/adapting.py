@@ -17,9 +17,9 @@ from hyperspy_stereo.lines.detection.adaptation import (
     PREFIX,
     SPREAD_LIKENESS,
     Adaptation,
+    predict_adapted,
     split_state,
 )
-from hyperspy_stereo.lines.detection.adapted_look import look_adapted
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA
 from hyperspy_stereo.lines.detection.detector import detector_info
@@ -219,7 +219,7 @@ def _held_out_lines(
 def _answers(model: ResidualUNet, examples: Sequence[Example]) -> dict[Example, Maps]:
     """Return the probabilities of lines and boundaries that a trained copy gives each example."""
     network = Network(folded(model), "cpu")
-    return {example: look_adapted(example.image, example.scale, network) for example in examples}
+    return {example: predict_adapted(example.image, example.scale, network) for example in examples}
 
 
 def _scene(label: Any) -> Scene:

@@ -16,7 +16,7 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
 from hyperspy_stereo.image.ridge_detector import check_image
-from hyperspy_stereo.lines.detection.adapted_look import adapted_channels
+from hyperspy_stereo.lines.detection.adaptation import adapted_channels
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.network import Maps
 from hyperspy_stereo.lines.detection.scale import reduce_image

@@ -5,8 +5,8 @@ import pytest
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.lines.detection.detector_weights import PLAIN
-from hyperspy_stereo.lines.detection.looks import with_bundles
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
+from hyperspy_stereo.lines.detection.plain_passes import with_bundles
 
 SIDE, MIDDLE, COUNT = 224, 112, 7
 Y, X = np.mgrid[:SIDE, :SIDE].astype(float)
@@ -53,7 +53,7 @@ def test_fringes_are_no_lines(period):
 
 def test_a_closer_look_finds_more_of_a_dense_bundle():
     image, lines = bundle(11)
-    far, near = (unet_probability(image, PLAIN, bundles=b)[0] for b in (False, True))
+    far, near = (unet_probability(image, PLAIN, second_look=b)[0] for b in (False, True))
     seen = [(ndi.maximum_filter(line, 3)[lines] > 0.2).mean() for line in (far, near)]
     assert seen[1] > seen[0] + 0.1
 

@@ -7,7 +7,7 @@ from scipy import ndimage
 
 from hyperspy_stereo import Micrograph, load
 from hyperspy_stereo.lines.detection.area import lettering
-from hyperspy_stereo.lines.detection.area.drawings import find_drawings
+from hyperspy_stereo.lines.detection.area.valid_area import find_drawings
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA, REMOVED_LINE
 
 SIDE = 160

@@ -60,22 +60,20 @@ def test_lines_of_both_polarities_warn_a_plain_unet_unless_it_is_stated(recwarn)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("source", ["argument", "file"])
-def test_the_mode_decides_where_the_lines_do_not(source, recwarn):
+def test_the_mode_of_the_file_decides_where_the_lines_do_not(recwarn):
     image = Micrograph(foil([-30, 30, -30, 30], side=128))
-    options = {"mode": "WB-TEM"} if source == "argument" else {}
-    if source == "file":
-        image.metadata.General.title = "weak beam 12"
-    maps = image.detect_dislocations(weights=PLAIN, **options)
+    image.metadata.General.title = "weak beam 12"
+    maps = image.detect_dislocations(weights=PLAIN)
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
     assert not any("polarity=" in str(warning.message) for warning in recwarn)
 
 
 @pytest.mark.slow
 def test_a_clear_negative_overrules_its_mode_with_a_warning():
-    negative = -add_noise(paint_foil(0, 192)[0], np.random.default_rng(0))
+    negative = Micrograph(-add_noise(paint_foil(0, 192)[0], np.random.default_rng(0)))
+    negative.metadata.General.title = "BF-TEM 12"
     with pytest.warns(ImageQualityWarning, match="bright, as in a negative"):
-        maps = Micrograph(negative).detect_dislocations(weights=PLAIN, mode="BF-TEM")
+        maps = negative.detect_dislocations(weights=PLAIN)
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
 
 

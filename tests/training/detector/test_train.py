@@ -180,7 +180,7 @@ def test_a_run_can_begin_with_the_weights_of_another(tmp_path, data):
 
 @pytest.mark.parametrize(
     ("start", "message"),
-    [("detector-lines-1", r"do not fit model\.widths"), ("nothing.safetensors", "nothing")],
+    [("detector-lines-2", r"do not fit model\.widths"), ("nothing.safetensors", "nothing")],
 )
 def test_weights_that_cannot_start_a_run_are_refused(tmp_path, data, start, message):
     with pytest.raises(ValueError, match=message):

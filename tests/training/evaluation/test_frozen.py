@@ -9,8 +9,8 @@ from benchmarks.training.evaluation.frozen import (
     merged_pixels,
     merged_turns,
 )
+from benchmarks.training.recipe import kept
 from benchmarks.training.seeds import FROZEN, training_seed
-from hyperspy_stereo.training.recipe import scene
 from hyperspy_stereo.training.recipe.scene import LINE
 
 
@@ -90,7 +90,7 @@ def test_pairs_of_an_older_edition_are_not_read(cached, tmp_path, monkeypatch):
     monkeypatch.setattr(frozen, "make_pair", lambda recipe: cached[0])
     recipe = small(side=64)
     make_pairs([recipe], tmp_path, workers=1)
-    monkeypatch.setattr(scene, "EDITION", scene.EDITION + 1)
+    monkeypatch.setattr(kept, "EDITION", kept.EDITION + 1)
     make_pairs([recipe], tmp_path, workers=1)
     assert len(list(tmp_path.glob("*.npz"))) == 2
 

@@ -15,8 +15,11 @@ from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fil
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
 from hyperspy_stereo.lines.detection.enlarging import draw_lines
 from hyperspy_stereo.lines.detection.marks.corrections import Corrected, Detected
-from hyperspy_stereo.lines.detection.marks.likeness import Appearances, describe_pieces
-from hyperspy_stereo.lines.detection.marks.pooling import view_at_scale
+from hyperspy_stereo.lines.detection.marks.likeness import (
+    Appearances,
+    describe_pieces,
+    view_at_scale,
+)
 from hyperspy_stereo.lines.detection.stacks.stored_decisions import write_decisions
 from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel
 from hyperspy_stereo.lines.projected.foil import Thickness

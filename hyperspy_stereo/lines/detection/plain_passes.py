@@ -1,22 +1,27 @@
-"""The passes of the detector over one image, at the scale of its lines and at neighbouring ones."""
+"""The lines of a U-Net without DINOv2, from passes at their scale and at neighbouring ones."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
+from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.ground import levelled
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.image.smoothing import squared_distance
+from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.detector import Detector
 from hyperspy_stereo.lines.detection.network import Maps, normalised, scale_shape
 from hyperspy_stereo.lines.detection.scale import MAX_SCALE
 from hyperspy_stereo.neural.tiles import in_tiles, lines_back, resized
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.detection.finding import UNetSettings, View
 
 Window = tuple[slice, slice]
 
@@ -27,8 +32,28 @@ HALF_TURN = np.s_[::-1, ::-1]
 COARSER, FINER, AUGMENTED_FINER, BUNDLE_ENLARGEMENT = 0.75, 1.15, 1.4, 1.5
 
 
+def predict_alone(
+    detector: Detector, view: View, settings: UNetSettings
+) -> tuple[Maps, np.ndarray]:
+    """Return the probabilities of lines and boundaries, and the `Cause` of each removed pixel."""
+    passes = Passes(detector, view.image)
+    if view.given_scales:
+        raw = passes.at_given_scales(view.given_scales, settings.augment)
+    else:
+        bundles = settings.bundles and settings.second_look
+        raw = passes.around_scale(view.enlargement, view.is_live, settings.augment, bundles)
+    line, boundary = (each * view.is_live for each in detector.calibrate(raw))
+    removed = np.zeros(line.shape, np.uint8)
+    if settings.straight_boundaries:  # a U-Net alone does not see that far
+        is_straight = through_lines(line, boundary)
+        removed[is_straight & (line > detector.threshold)] = Cause.STRAIGHT
+        boundary = np.where(is_straight, np.maximum(line, boundary), boundary)
+        line = np.where(is_straight, 0, line)
+    return (line, boundary), removed
+
+
 @dataclass(frozen=True, eq=False)
-class Looks:
+class Passes:
     """Passes of a `detector` over an `image`; all return raw probabilities on its grid."""
 
     detector: Detector
@@ -36,7 +61,7 @@ class Looks:
 
     def at_given_scales(self, scales: Sequence[float], augment: bool) -> Maps:
         """Return the mean of one pass at each of some scales."""
-        passes = [self._look(scale) for scale in scales]
+        passes = [self._predict(scale) for scale in scales]
         return _average(passes + (self._augment(scales[0]) if augment else []))
 
     def around_scale(self, scale: float, is_live: np.ndarray, augment: bool, bundles: bool) -> Maps:
@@ -44,41 +69,41 @@ class Looks:
 
         What is wrong in one pass is seldom wrong in all.
         """
-        coarser = self._look(self._limit(COARSER * scale), LEFT_RIGHT, is_levelled=True)
-        finer = self._look(self._limit(FINER * scale), UPSIDE_DOWN, is_levelled=True)
-        passes = [coarser, finer, self._look(scale)]
+        coarser = self._predict(self._limit(COARSER * scale), LEFT_RIGHT, is_levelled=True)
+        finer = self._predict(self._limit(FINER * scale), UPSIDE_DOWN, is_levelled=True)
+        passes = [coarser, finer, self._predict(scale)]
         if scale != 1:  # the given pixels help to tell narrow lines from mottle
-            passes.append(self._look(1.0))
+            passes.append(self._predict(1.0))
         mean = _average(passes + (self._augment(scale) if augment else []))
 
-        def look_still_coarser(number: int) -> Maps:
-            return self._look(self._limit(scale * COARSER ** (number + 2)))
+        def predict_still_coarser(number: int) -> Maps:
+            return self._predict(self._limit(scale * COARSER ** (number + 2)))
 
-        maps = with_missed(mean, coarser, look_still_coarser, is_live)
+        maps = with_missed(mean, coarser, predict_still_coarser, is_live)
         if bundles:
             enlargement = BUNDLE_ENLARGEMENT * scale
-            maps = with_bundles(*maps, lambda windows: self._look_closer(windows, enlargement))
+            maps = with_bundles(*maps, lambda windows: self._predict_enlarged(windows, enlargement))
         return maps
 
     def _limit(self, scale: float, max_scale: float = MAX_SCALE) -> float:
         """Return the nearest scale that leaves enough pixels, and does not take too many."""
         return float(np.clip(scale, SMALLEST / min(self.image.shape), max_scale))
 
-    def _look(self, scale: float, flip: Any = AS_IT_IS, is_levelled: bool = False) -> Maps:
+    def _predict(self, scale: float, flip: Any = AS_IT_IS, is_levelled: bool = False) -> Maps:
         shape = scale_shape(self.image.shape, 1.0)
         view = resized(np.ascontiguousarray(self.image[flip]), scale_shape(shape, scale))
-        line, boundary = self.detector.look(levelled(view) if is_levelled else view)
+        line, boundary = self.detector.predict(levelled(view) if is_levelled else view)
         if scale != 1:
             line, boundary = lines_back(line, shape, scale), resized(boundary, shape)
         return line[flip], boundary[flip]
 
     def _augment(self, scale: float) -> list[Maps]:
-        mirrored = [self._look(scale, flip) for flip in (LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN)]
+        mirrored = [self._predict(scale, flip) for flip in (LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN)]
         others = {self._limit(scale * each, 2 * MAX_SCALE) for each in (COARSER, AUGMENTED_FINER)}
-        return mirrored + [self._look(other) for other in sorted(others)]
+        return mirrored + [self._predict(other) for other in sorted(others)]
 
-    def _look_closer(self, windows: list[Window], scale: float) -> Maps:
-        """Look at some windows beyond the best scale, where fringes stay fringes."""
+    def _predict_enlarged(self, windows: list[Window], scale: float) -> Maps:
+        """Predict some windows beyond the best scale, where fringes stay fringes."""
         shape, network = scale_shape(self.image.shape, 1.0), self.detector.network
         channels = normalised(resized(self.image, scale_shape(shape, scale)))
         factors = np.divide(channels.shape[1:], shape)

@@ -1,4 +1,4 @@
-"""The detector's verdict on each ridge of an image: a dislocation, or which kind of clutter.
+"""The default detector, which says of each ridge whether it is a dislocation, or which clutter.
 
 One output of the network traces whatever looks like a line, and another says whether it is one. A
 rejected ridge is thus still known, and a user can bring it back.
@@ -10,12 +10,17 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
+from scipy import ndimage
 from scipy.special import expit
 
+from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.smoothing import gaussian
+from hyperspy_stereo.lines.detection.area.valid_area import blur_filling
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.enlarging import resample_lines
-from hyperspy_stereo.lines.detection.network import normalised, scale_shape
+from hyperspy_stereo.lines.detection.network import Maps, normalised, scale_shape
+from hyperspy_stereo.lines.detection.pieces import MAX_SURE_CLUTTER
+from hyperspy_stereo.lines.detection.polarity import read_polarity
 from hyperspy_stereo.neural.device import full_precision, working_precision
 from hyperspy_stereo.neural.dinov2 import (
     CELL_PX,
@@ -27,6 +32,8 @@ from hyperspy_stereo.neural.dinov2 import (
 from hyperspy_stereo.neural.tiles import in_tiles, resized
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.lines.detection.detector import Detector
+    from hyperspy_stereo.lines.detection.finding import UNetSettings, View
     from hyperspy_stereo.neural.context_unet import ContextUNet
 
 # The outputs of the network, which are logits.
@@ -36,10 +43,14 @@ KINDS_OF_CLUTTER = (Cause.BOUNDARY, Cause.TRACE, Cause.FRINGE, Cause.PARTICLE, C
 N_EXTENDED_KINDS = 2  # the first ones, whose areas enter the map of boundaries
 TILE_CELLS, OVERLAP_CELLS = 64, 8
 MIN_SIDE_PX = 10 * CELL_PX  # a smaller image is mirrored, since few cells give no context
-ALONG_SIGMA_PX = 3.0  # over which the verdicts on a ridge are averaged
+ALONG_SIGMA_PX = 3.0  # over which the odds of a ridge are averaged
+SECOND_SCALE = 0.6  # relative to that of the lines; it finds wide and beaded lines
+AUGMENTED_SCALES = (0.85, 1.2)
+MIN_UNSURE_PROBABILITY = 0.15  # that a removed ridge is a dislocation after all
+MIN_RIDGE_PROBABILITY = 0.5  # of a look-alike that is traced
 
 
-class Verdicts(NamedTuple):
+class Prediction(NamedTuple):
     """What the network says of each pixel (H, W).
 
     Attributes
@@ -57,7 +68,7 @@ class Verdicts(NamedTuple):
     clutter: np.ndarray
 
     @classmethod
-    def average(cls, passes: Sequence[Verdicts], scales: Sequence[float]) -> Verdicts:
+    def average(cls, passes: Sequence[Prediction], scales: Sequence[float]) -> Prediction:
         """Return the mean of passes at some scales, in which each judges the ridges that it sees.
 
         A coarse pass cannot part close lines, so that its ridges count only by its pixels.
@@ -85,7 +96,7 @@ class Verdicts(NamedTuple):
         return np.array(KINDS_OF_CLUTTER, np.uint8)[self.clutter[:, mask].argmax(axis=0)]
 
 
-class Judge:
+class ContextNetwork:
     """A `ContextUNet` with its weights on a device, which asks DINOv2 about each image."""
 
     def __init__(self, module: ContextUNet, device: str) -> None:
@@ -99,15 +110,30 @@ class Judge:
         # torch declares no call with memory_format alone
         self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
 
-    def look(self, image: np.ndarray, scale: float = 1.0) -> Verdicts:
-        """Return the verdicts of one pass over an image at some scale, on the image's own grid."""
+    def predict(self, image: np.ndarray, scale: float = 1.0) -> Prediction:
+        """Return one pass over an image at some scale, on the image's own grid."""
         shape = image.shape[0], image.shape[1]
         logits = self._apply(resized(image, scale_shape(shape, scale)))
         ridge = expit(logits[RIDGE])
         if ridge.shape != shape:
             ridge = resample_lines(ridge, shape)
         clutter = np.array([resized(each, shape) for each in logits[CLUTTER, *CLUTTER_GRID]])
-        return Verdicts(ridge, resized(logits[DISLOCATION], shape), clutter)
+        return Prediction(ridge, resized(logits[DISLOCATION], shape), clutter)
+
+    def predict_at_scales(
+        self, image: np.ndarray, scales: Sequence[float], is_polarity_known: bool
+    ) -> Prediction:
+        """Return the mean of passes at some scales.
+
+        The network finds lines of either polarity, but dark ones best. So the quickest pass comes
+        first, and its lines tell whether the others should see the negative.
+        """
+        coarsest, *others = sorted(scales)
+        first = self.predict(image, coarsest)
+        if others and not is_polarity_known and not read_polarity(image, first.line).is_dark:
+            image = -image
+        passes = [first, *(self.predict(image, scale) for scale in others)]
+        return Prediction.average(passes, [coarsest, *others])
 
     def _apply(self, image: np.ndarray) -> np.ndarray:
         height, width = image.shape
@@ -129,3 +155,38 @@ class Judge:
             context = self._module.context(tokens.permute(0, 2, 3, 1))
             logits = self._module(channels.contiguous(memory_format=torch.channels_last), *context)
         return fold_cells(logits[0].cpu().numpy())
+
+
+def predict_with_context(
+    detector: Detector, view: View, settings: UNetSettings
+) -> tuple[Maps, np.ndarray]:
+    """Return the probabilities of lines and of clutter, and the `Cause` of each removed pixel."""
+    assert detector.context is not None
+    factors = [1.0, *[SECOND_SCALE] * settings.second_look, *AUGMENTED_SCALES * settings.augment]
+    scales = view.given_scales or [factor * view.enlargement for factor in factors]
+    image = blur_filling(view.image, view.is_dead)
+    prediction = detector.context.predict_at_scales(image, scales, view.is_polarity_known)
+    return sort_ridges(prediction, detector, settings.straight_boundaries)
+
+
+def sort_ridges(
+    prediction: Prediction, detector: Detector, straight_boundaries: bool
+) -> tuple[Maps, np.ndarray]:
+    """Return the maps of lines and of clutter, and the causes, for a prediction.
+
+    Without `straight_boundaries`, a ridge that runs straight through the image is a dislocation.
+    """
+    probability = expit(prediction.log_odds)
+    if not straight_boundaries:
+        probability[through_lines(prediction.ridge, 1 - probability)] = 1
+    line, _ = detector.calibrate((prediction.ridge * probability, probability))
+    is_line = line > detector.threshold
+
+    # The flanks of a line are no look-alike.
+    is_removed = prediction.ridge > MIN_RIDGE_PROBABILITY
+    is_removed &= (probability < 1 - MAX_SURE_CLUTTER) & ~ndimage.maximum_filter(is_line, 3)
+    causes = np.zeros(line.shape, np.uint8)
+    causes[is_removed] = prediction.name_clutter(is_removed)
+    causes[is_removed & (probability > MIN_UNSURE_PROBABILITY)] = Cause.UNSURE
+    clutter = np.where(is_line | is_removed, 1 - probability, prediction.extended)
+    return (line, clutter), causes

@@ -10,41 +10,44 @@ from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.causes import Cause
+from hyperspy_stereo.lines.detection.context_network import (
+    KINDS_OF_CLUTTER,
+    Prediction,
+    sort_ridges,
+)
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
-from hyperspy_stereo.lines.detection.judging import sort_ridges
-from hyperspy_stereo.lines.detection.verdicts import KINDS_OF_CLUTTER, Verdicts
 
 
-def draw_verdicts(log_odds):
-    """One straight ridge for each verdict, all of which look most like fringes."""
+def draw_prediction(log_odds):
+    """One straight ridge for each of some odds, all of which look most like fringes."""
     ridge, odds = np.zeros((2, 96, 96), np.float32)
     for number, value in enumerate(log_odds):
         ridge[20 * number + 10 : 20 * number + 13] = 0.9
         odds[20 * number : 20 * number + 20] = value
     clutter = np.full((len(KINDS_OF_CLUTTER), 96, 96), -3.0)
     clutter[KINDS_OF_CLUTTER.index(Cause.FRINGE)] = 1
-    return Verdicts(ridge, odds, clutter)
+    return Prediction(ridge, odds, clutter)
 
 
 def test_a_ridge_is_counted_or_removed_with_its_cause():
     detector = load_detector()
-    (line, clutter), causes = sort_ridges(draw_verdicts([4, -1.5, -5]), detector, True)
+    (line, clutter), causes = sort_ridges(draw_prediction([4, -1.5, -5]), detector, True)
     assert (line[[11, 31, 51], 48] > detector.threshold).tolist() == [True, False, False]
     assert causes[[11, 31, 51], 48].tolist() == [Cause.NONE, Cause.UNSURE, Cause.FRINGE]
     assert clutter[11, 48] < 0.1 < 0.9 < clutter[51, 48]
 
 
 def test_straight_ridges_count_on_request():
-    (line, _), causes = sort_ridges(draw_verdicts([-5]), load_detector(), False)
+    (line, _), causes = sort_ridges(draw_prediction([-5]), load_detector(), False)
     assert line[11, 48] > 0.8
     assert not causes.any()
 
 
 def test_a_pass_has_no_say_on_a_ridge_that_it_does_not_see():
-    seeing = draw_verdicts([3])
-    blind = Verdicts(0 * seeing.ridge, seeing.log_odds - 9, seeing.clutter)
-    assert Verdicts.average([seeing, blind], [1, 1]).log_odds[11, 48] > 2.5
+    seeing = draw_prediction([3])
+    blind = Prediction(0 * seeing.ridge, seeing.log_odds - 9, seeing.clutter)
+    assert Prediction.average([seeing, blind], [1, 1]).log_odds[11, 48] > 2.5
 
 
 def test_weights_that_need_an_encoder_have_their_own_format():
@@ -89,10 +92,10 @@ def test_faint_pile_ups_are_traced_better_than_by_the_unet_alone():
 @pytest.mark.slow
 def test_tiles_leave_no_seams(monkeypatch):
     image = add_noise(paint_foil(4, 400)[0], np.random.default_rng(0)).astype(np.float32)
-    judge = load_detector().judge
-    whole = judge.look(image).line > 0.5
-    monkeypatch.setattr("hyperspy_stereo.lines.detection.verdicts.TILE_CELLS", 20)
-    assert np.count_nonzero((judge.look(image).line > 0.5) != whole) < 0.05 * whole.sum()
+    network = load_detector().context
+    whole = network.predict(image).line > 0.5
+    monkeypatch.setattr("hyperspy_stereo.lines.detection.context_network.TILE_CELLS", 20)
+    assert np.count_nonzero((network.predict(image).line > 0.5) != whole) < 0.05 * whole.sum()
 
 
 @pytest.mark.slow
