@@ -7,11 +7,11 @@ import pytest
 import torch
 
 from benchmarks.training.commands import main
+from benchmarks.training.config import save_config
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import batches_of, inventory, run
+from benchmarks.training.engine import load_state
 from benchmarks.training.stored_configs import load_config
-from hyperspy_stereo.training.config import save_config
-from hyperspy_stereo.training.engine import load_state
 
 ARRAYS = {
     "clean": np.float16,
@@ -180,7 +180,7 @@ def test_a_run_can_begin_with_the_weights_of_another(tmp_path, data):
 
 @pytest.mark.parametrize(
     ("start", "message"),
-    [("detector-lines-1", r"do not fit model\.widths"), ("nothing.safetensors", "nothing")],
+    [("detector-lines-2", r"do not fit model\.widths"), ("nothing.safetensors", "nothing")],
 )
 def test_weights_that_cannot_start_a_run_are_refused(tmp_path, data, start, message):
     with pytest.raises(ValueError, match=message):
