@@ -118,7 +118,8 @@ def _is_result_table(path: Path) -> bool:
 
 def _is_evidence_table(path: Path) -> bool:
     """Recognise it by its first columns, which in LaTeX a comment names."""
-    return re.match(r"\W*line\W+(name\W+)?burgers\W+probability", _head(path)) is not None
+    columns = r"\W*line\W+(name\W+)?burgers\W+(favourite|probability)"
+    return re.match(columns, _head(path)) is not None
 
 
 def _is_own_archive(path: Path) -> bool:
