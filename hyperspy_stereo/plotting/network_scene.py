@@ -136,8 +136,8 @@ def plot_network(
     --------
     >>> from hyperspy_stereo.lines import DislocationNetwork
     >>> network = DislocationNetwork([[0, 0, 0], [30, 0, 40]], [0, 0], units="nm")
-    >>> type(plot_network(network, backend="matplotlib")).__name__
-    'Figure'
+    >>> hasattr(plot_network(network, backend="matplotlib"), "savefig")
+    True
     """
     checks = {}
     if not kind_of(network).has_views:

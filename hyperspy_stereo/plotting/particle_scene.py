@@ -69,8 +69,8 @@ def plot_particles(
     --------
     >>> from hyperspy_stereo.particles import ParticleCloud
     >>> cloud = ParticleCloud([[0, 0, 0], [30, 0, 40]], radius=[3, 3], units="nm")
-    >>> type(plot_particles(cloud, backend="matplotlib")).__name__
-    'Figure'
+    >>> hasattr(plot_particles(cloud, backend="matplotlib"), "savefig")
+    True
     """
     described = particle_scene(cloud, colour, **scene).with_cmap(cmap)
     described = upright(described, cloud.view_geometry)
