@@ -107,10 +107,10 @@ def main() -> None:
             page.until(f"{SCENES}.length > 0")
             first_coloured(page, page.box(f"{SCENES}[0]"))
             page.ask(f"{BUTTONS}.find(b => b.textContent.trim() === 'Measure').click()")
-            for number, value in enumerate((2, 3)):
+            for place, line in ((-2, 2), (-1, 3)):
                 page.ask(
-                    "(() => { const i = [...document.querySelectorAll('input[type=number]')]"
-                    f"[{number}]; i.value = {value};"
+                    "(() => { const i = [...document.querySelectorAll('.widget-dropdown select')]"
+                    f".at({place}); i.selectedIndex = {line};"
                     "i.dispatchEvent(new Event('change', {bubbles: true})); })()"
                 )
             time.sleep(4)
