@@ -4,14 +4,12 @@ import gc
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from unittest import mock
 
 import numpy as np
 import pytest
 
 from hyperspy_stereo import geometry as g
 from hyperspy_stereo.lines import DislocationNetwork
-from tests.result_store import ResultStore, find_run_folder
 
 os.environ.setdefault("MPLBACKEND", "agg")
 
@@ -28,7 +26,6 @@ OVERRIDDEN_IN_XDIST = ("_split_scope", "_reschedule", "_pending_of")
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="run the first test of each file only")
-    parser.addoption("--no-store", action="store_true", help="run every kernel on every call")
 
 
 def pytest_configure():
@@ -69,30 +66,6 @@ def pytest_xdist_make_scheduler(config, log):
                 super()._reschedule(node)
 
     return ByFolder(config, log)
-
-
-@pytest.fixture(scope="session", autouse=True)
-def result_store(tmp_path_factory):
-    """Run the costly kernels once for the same arguments, and tell their store of all patches."""
-    store = ResultStore(find_run_folder(tmp_path_factory) / "results")
-    set_attribute, undo = pytest.MonkeyPatch.setattr, pytest.MonkeyPatch.undo
-
-    def note_and_set(patch, target, *args, **kwargs):
-        store.note_patch(patch, target)
-        set_attribute(patch, target, *args, **kwargs)
-
-    def forget_and_undo(patch):
-        store.patches.discard(patch)
-        undo(patch)
-
-    with mock.patch.multiple(pytest.MonkeyPatch, setattr=note_and_set, undo=forget_and_undo):
-        yield store
-
-
-@pytest.fixture(scope="module", autouse=True)
-def stored_functions(result_store, pytestconfig):
-    if not pytestconfig.getoption("--no-store", default=False):
-        result_store.wrap_imported_functions()
 
 
 @pytest.fixture(scope="session")

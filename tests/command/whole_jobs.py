@@ -1,14 +1,23 @@
 """For tests of whole jobs: demos that run once for all tests, and the true Burgers vectors."""
 
 import io
+import os
 from contextlib import redirect_stdout
+from pathlib import Path
 
 import numpy as np
 from filelock import FileLock
 from scipy.spatial import KDTree
 
 from hyperspy_stereo.command.demo import main
-from tests.result_store import find_run_folder
+
+
+def find_run_folder(tmp_path_factory) -> Path:
+    """Return the folder that all processes of this run share; .ci/run gives one to all stages."""
+    if folder := os.environ.get("TEST_RUN_FOLDER"):
+        return Path(folder)
+    folder = tmp_path_factory.getbasetemp()
+    return folder.parent if "PYTEST_XDIST_WORKER" in os.environ else folder
 
 
 def run_demo_once(example, tmp_path_factory):

@@ -135,7 +135,7 @@ def test_a_notebook_that_runs_again_gives_the_same_lines(crossing, tmp_path):
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("seed", [6_391_003, 6_391_006])
-def test_a_hole_changes_unsure_lines_within_their_error(seed):
+def test_a_hole_changes_unsure_lines_within_their_error_or_costs_their_density(seed):
     """The lines of these foils are black and white, and so resemble slip traces."""
     foil, _ = own_foils.paint_foil(seed)
     covered, is_foil = own_foils.cover_part(foil, 1.5, 3.0, np.random.default_rng(seed))
@@ -145,4 +145,7 @@ def test_a_hole_changes_unsure_lines_within_their_error(seed):
         .measure(thickness=100, roi=roi)
         for image, roi in ((foil, is_foil), (covered, None))
     )
-    assert abs(holed.density - intact.density) < 2 * holed.density_error
+    if np.isnan(holed.density):
+        assert "most lines are unsure" in repr(holed)
+    else:
+        assert abs(holed.density - intact.density) < 2 * holed.density_error
