@@ -50,7 +50,7 @@ def test_three_clicked_points_place_an_image(lab, browser, pictures):
     wait_for_text(page, "3 points register image 2")
     assert printed(page, 1) == [True, True]
     run(page, 2, 180)
-    wait_for_text(page, "The visibility allows")
+    wait_for_text(page, "Why: three vectors remain")
     press(page, "Image 2: (200)")
     settled(page, None)
     page.picture(None, pictures / "planar_inspector.png")

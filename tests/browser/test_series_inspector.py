@@ -87,7 +87,7 @@ def test_a_dragged_line_regains_its_vector_also_in_another_process(lab, browser,
 
     x, y = on_screen(page, SECTION, select(page, dragged)["on_curve"])
     page.drag((x, y), (x, y + 6))
-    wait_for_text(page, "not fitted since it was changed")
+    wait_for_text(page, "no vector was fitted to it")
     press(page, f"g = {table.columns[3]}")
     state = select(page, decided)
     assert state["burgers"][dragged] == "" != table.burgers[dragged]

@@ -12,6 +12,7 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.lines.series.answers import Answer, list_answers
 from hyperspy_stereo.lines.series.depthless import find_depthless_lines
 from hyperspy_stereo.lines.series.findings import Role, line_roles
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.questions import list_open_verdicts
@@ -93,6 +94,8 @@ def list_reasons(
             causes = ["its visibilities fit no vector"]
         elif record.foreign_fraction:
             return FOREIGN
+        elif len(vectors) == 0 and kind_of(network).has_views:  # only a fit judges scans
+            return UNFITTED
         elif not (visibility > 0).any():
             causes.insert(0, "it is clearly seen under no known g")
         elif len(vectors) == 0 and not is_depthless[line]:

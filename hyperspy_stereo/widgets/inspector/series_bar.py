@@ -38,6 +38,7 @@ ROW_PX = 832
 CANDIDATE_PX = 124
 LEAD_FONT_PX = 11  # leaves room for counts of three digits
 FACTS_HEIGHT_PX = 32
+NARROW_FACTS_PX = 464  # the width of the section
 VECTOR_HEIGHT_PX = FACTS_HEIGHT_PX + 24
 ADVICE_ON_LINE = "Delete it only if no crop shows it between the pointers."
 ADVICE_ON_VECTOR = (
@@ -56,7 +57,7 @@ class SeriesBar:
     vector : Widget
         The candidates for the vector of the selected line, for below the table.
     evidence : Widget
-        Its vector with the reason, and a button and a crop for each recording, for below all panes.
+        A button and a crop for each recording, for below all panes.
     """
 
     def __init__(
@@ -75,6 +76,7 @@ class SeriesBar:
         self.leads = self._build_leads()
         self.vector = self._build_vector(on_vector)
         self.evidence = self._build_evidence(on_scan, on_crop)
+        self.facts = self._place_facts()
         for widget in (self.leads, self.vector, self.evidence):
             widget.add_class("stereo-compact")
 
@@ -94,7 +96,7 @@ class SeriesBar:
         self.difference.tooltip = "A missing line is dark, and a false line is bright"
         return widgets.HBox([self.next_doubt, self.next_place, self.difference])
 
-    def _build_vector(self, on_vector: Callable[[str], Any]) -> widgets.HBox:
+    def _build_vector(self, on_vector: Callable[[str], Any]) -> widgets.VBox:
         frame = self._inspector.lines.crystal_frame
         candidates = series_of(self._inspector.lines, "inspect").candidates
         self._vectors = [frame.vector_label(uvw) for uvw in candidates] if frame else []
@@ -107,7 +109,7 @@ class SeriesBar:
             button.on_click(lambda button: on_vector(button.description))
         self.other = widgets.Dropdown(options=["set b…", *self._vectors], layout=rigid(82))
         self.other.observe(lambda _: self.other.index and on_vector(self.other.value), "value")
-        return widgets.HBox([*self.candidates, self.other])
+        return widgets.VBox([widgets.HBox([*self.candidates, self.other])])
 
     def _build_evidence(
         self, on_scan: Callable[[int], Any], on_crop: Callable[[int], Any]
@@ -127,10 +129,17 @@ class SeriesBar:
         self.scans = widgets.Dropdown(options=options, layout=rigid(column_px - 4))
         self.scans.layout.display = None if has_menu else "none"
         self.scans.observe(lambda change: on_scan(change["new"]), "value")
-        size = {"height": f"{FACTS_HEIGHT_PX}px", "max_width": f"{ROW_PX}px"}
-        self.facts = widgets.HTML(layout=size | {"margin": "0 2px", "overflow": "hidden auto"})
-        heads = widgets.HBox([*self._heads, self.scans])
-        return widgets.VBox([self.facts.add_class("stereo-text"), heads, self.crops.widget])
+        return widgets.VBox([widgets.HBox([*self._heads, self.scans]), self.crops.widget])
+
+    def _place_facts(self) -> widgets.HTML:
+        """Add the text on the selected line where there is room: scans have more sliders."""
+        box, width = self.evidence, ROW_PX
+        if kind_of(self._inspector.lines).has_views:
+            box, width = self.vector, NARROW_FACTS_PX
+        size = {"height": f"{FACTS_HEIGHT_PX}px", "max_width": f"{width}px"}
+        facts = widgets.HTML(layout=size | {"margin": "0 2px", "overflow": "hidden auto"})
+        box.children = facts.add_class("stereo-text"), *box.children
+        return facts
 
     def refresh(self) -> None:
         """Show the inspector's scan, and what is known of its selected line."""
