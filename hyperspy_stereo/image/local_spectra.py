@@ -8,7 +8,6 @@ from functools import reduce
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 from scipy import fft, ndimage
-from scipy.signal.windows import hann
 from skimage.transform import downscale_local_mean
 
 PERIODS_PER_WINDOW = 5
@@ -133,7 +132,7 @@ def _min_step(image: np.ndarray) -> int:
 def _tile_spectra(image: np.ndarray, side: int, step: int) -> np.ndarray:
     """Return the half power spectra of tapered tiles without their means, (*grid, *frequencies)."""
     axes = tuple(range(-image.ndim, 0))
-    taper = reduce(np.multiply.outer, [hann(side + 2)[1:-1].astype(np.float32)] * image.ndim)
+    taper = reduce(np.multiply.outer, [np.hanning(side + 2)[1:-1].astype(np.float32)] * image.ndim)
     tiles = sliding_window_view(image, taper.shape)[(slice(None, None, step),) * image.ndim]
     power = np.empty((*tiles.shape[:-1], side // 2 + 1), np.float32)
     for index in np.ndindex(tiles.shape[: image.ndim - 1]):  # row by row, to save memory

@@ -7,13 +7,16 @@ import os
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
-from typing import Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.neural.device import full_precision, working_precision
 from hyperspy_stereo.neural.tiles import in_tiles
 from hyperspy_stereo.runtime.progress import announce
+
+if TYPE_CHECKING:
+    from torch import Tensor
 
 MODEL = "facebook/dinov2-small"
 FILE = "model.safetensors"
@@ -25,7 +28,8 @@ N_LAYERS = 9  # of the model's 12, after which the tokens are read
 N_FEATURES = 384
 N_HEADS = 6
 PATCH_PX = 14
-TRAINED_SIDE_PX = 518
+TRAINED_SIDE_PATCHES = 37
+NORM_EPSILON = 1e-6
 CELL_PX = 16  # of the image, which become one patch
 TILE_CELLS = 26  # at most; the time of attention grows with the square of their number
 OVERLAP_CELLS = 3
@@ -47,17 +51,19 @@ class MissingModelError(ValueError):
 
 
 class Encoder:
-    """The first layers of DINOv2 on a device."""
+    """The first layers of DINOv2 on a device.
+
+    They are computed here, because importing ``transformers`` takes longer than a detection.
+    """
 
     def __init__(self, file: Path, device: str) -> None:
-        import torch
+        from safetensors.torch import load_file
 
-        model = _read_model(file)
-        model.encoder.layer = model.encoder.layer[:N_LAYERS]
-        model.layernorm = torch.nn.LayerNorm(N_FEATURES, elementwise_affine=False)
         self._device = device
         self._dtype = working_precision(device)
-        self._model = model.eval().to(device, self._dtype)
+        self._weights = {
+            name: tensor.to(device, self._dtype) for name, tensor in load_file(file).items()
+        }
 
     def encode(self, image: np.ndarray) -> np.ndarray:
         """Return the tokens (N_FEATURES, h, w) of an image whose sides are whole cells."""
@@ -77,9 +83,53 @@ class Encoder:
         tile = functional.interpolate(tile, shape, mode="bilinear", antialias=True)
         with torch.inference_mode(), full_precision(self._device):
             colours = tile.to(self._device, self._dtype).expand(1, 3, -1, -1)
-            tokens = self._model(pixel_values=colours).last_hidden_state
+            tokens = self._embed(colours)
+            for number in range(N_LAYERS):
+                tokens = self._apply_layer(f"encoder.layer.{number}", tokens)
+            tokens = functional.layer_norm(tokens, [N_FEATURES])
         patch_tokens = tokens[0, 1:]  # the first token describes the whole tile
         return patch_tokens.T.reshape(N_FEATURES, n_rows, n_columns).float().cpu().numpy()
+
+    def _embed(self, colours: Tensor) -> Tensor:
+        """Return the tokens (1, 1 + h w, N_FEATURES) of a tile, with their positions."""
+        import torch
+        from torch.nn import functional
+
+        projection = self._parameters_of("embeddings.patch_embeddings.projection")
+        patches = functional.conv2d(colours, *projection, stride=PATCH_PX)
+        positions = self._weights["embeddings.position_embeddings"]
+        grid = positions[:, 1:].mT.unflatten(2, (TRAINED_SIDE_PATCHES, TRAINED_SIDE_PATCHES))
+        grid = functional.interpolate(grid.float(), patches.shape[2:], mode="bicubic")
+        patch_tokens = (patches + grid.to(self._dtype)).flatten(2).mT
+        class_token = self._weights["embeddings.cls_token"] + positions[:, :1]
+        return torch.cat([class_token, patch_tokens], dim=1)
+
+    def _apply_layer(self, layer: str, tokens: Tensor) -> Tensor:
+        """Return the tokens after the self-attention and the perceptron of one layer."""
+        from torch.nn import functional
+
+        def linear(name: str, values: Tensor) -> Tensor:
+            return functional.linear(values, *self._parameters_of(f"{layer}.{name}"))
+
+        def normalise(name: str, values: Tensor) -> Tensor:
+            weight, bias = self._parameters_of(f"{layer}.{name}")
+            return functional.layer_norm(values, [N_FEATURES], weight, bias, NORM_EPSILON)
+
+        def project_on_heads(name: str, values: Tensor) -> Tensor:
+            heads = linear(f"attention.attention.{name}", values).unflatten(2, (N_HEADS, -1))
+            return heads.transpose(1, 2)
+
+        normalised = normalise("norm1", tokens)
+        heads = [project_on_heads(name, normalised) for name in ("query", "key", "value")]
+        attended = functional.scaled_dot_product_attention(*heads).transpose(1, 2).flatten(2)
+        change = linear("attention.output.dense", attended)
+        tokens = tokens + change * self._weights[f"{layer}.layer_scale1.lambda1"]
+
+        hidden = functional.gelu(linear("mlp.fc1", normalise("norm2", tokens)))
+        return tokens + linear("mlp.fc2", hidden) * self._weights[f"{layer}.layer_scale2.lambda1"]
+
+    def _parameters_of(self, name: str) -> tuple[Tensor, Tensor]:
+        return self._weights[f"{name}.weight"], self._weights[f"{name}.bias"]
 
 
 def fold_cells(maps: np.ndarray) -> np.ndarray:
@@ -157,19 +207,3 @@ def _check_file(file: Path) -> Path:
             f"{file} is damaged or another model: its checksum is not that of {MODEL}. {REMEDIES}"
         )
     return file
-
-
-def _read_model(file: Path) -> Any:
-    from transformers import Dinov2Config, Dinov2Model
-    from transformers.utils import logging
-
-    config = Dinov2Config(
-        hidden_size=N_FEATURES, num_attention_heads=N_HEADS, image_size=TRAINED_SIDE_PX
-    )
-    had_progress_bars = logging.is_progress_bar_enabled()
-    logging.disable_progress_bar()  # reading takes a fraction of a second
-    try:
-        return Dinov2Model.from_pretrained(file.parent, config=config, use_safetensors=True)
-    finally:
-        if had_progress_bars:
-            logging.enable_progress_bar()

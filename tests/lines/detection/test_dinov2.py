@@ -38,6 +38,24 @@ def test_cells_unfold_to_the_maps_that_they_came_from():
     np.testing.assert_array_equal(dinov2.unfold_cells(cells), maps)
 
 
+@pytest.mark.slow
+def test_the_tokens_are_those_of_transformers(monkeypatch):
+    import torch
+    from transformers import Dinov2Model
+
+    monkeypatch.setattr(dinov2, "working_precision", lambda device: torch.float32)
+    tile = torch.randn(1, 1, 48, 80, generator=torch.Generator().manual_seed(0))
+    encoder = dinov2.Encoder(dinov2._find_file(None), "cpu")
+    tokens = encoder._encode_tile(dinov2.fold_cells(tile[0].numpy()))
+
+    patches = torch.nn.functional.interpolate(tile, (42, 70), mode="bilinear", antialias=True)
+    model = Dinov2Model.from_pretrained(dinov2.MODEL)
+    with torch.inference_mode():
+        states = model(patches.expand(1, 3, -1, -1), output_hidden_states=True).hidden_states
+        expected = torch.nn.functional.layer_norm(states[dinov2.N_LAYERS], [dinov2.N_FEATURES])
+    np.testing.assert_allclose(tokens.reshape(-1, 15).T, expected[0, 1:], atol=1e-4)
+
+
 @pytest.mark.parametrize("artefacts", ["dino", "", "no/such/folder", "a\0b", True, 3, ["dinov2"]])
 def test_another_value_is_refused(artefacts):
     with pytest.raises(ValueError, match='neither "dinov2" nor a folder'):
