@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 
 
 #: Version of the pair of files, ``<name>.safetensors`` and ``<name>.json``. In version 2 they
-#: contain an adapted network too, and in version 3 their network needs a pretrained encoder.
-#: Weights get the lowest version that describes them, which more releases read.
-FORMAT = 3
+#: contain an adapted network too, in version 3 their network needs a pretrained encoder, and in
+#: version 4 so does the adapted one. Weights get the lowest version that describes them, which
+#: more releases read.
+FORMAT = 4
 ADAPTED, ENCODER = "adapted", "encoder"  # the entries of the JSON that describe these two
 SUFFIX = ".safetensors"
 FOLDER = Path(__file__).parent
@@ -33,6 +34,17 @@ CONVERT = (
     "Load it where you trust it, and write its state dict with "
     "hyperspy_stereo.weights.save_weights(path, state, info)."
 )
+
+
+def has_context(state: Mapping[str, Any], prefix: str = "") -> bool:
+    """Return whether the tensors whose names begin with `prefix` read a pretrained encoder."""
+    return any(name.startswith(f"{prefix}context.") for name in state)
+
+
+def _choose_format(state: Mapping[str, Any], info: Mapping[str, Any]) -> int:
+    if ENCODER in info:
+        return 4 if has_context(state, f"{ADAPTED}.") else 3
+    return 2 if ADAPTED in info else 1
 
 
 def shipped(kind: str) -> list[str]:
@@ -138,7 +150,7 @@ def save_weights(
     _finite(tensors, path.name)
     blob = save(tensors)
     info |= {
-        "format": 3 if ENCODER in info else 2 if ADAPTED in info else 1,
+        "format": _choose_format(tensors, info),
         "size": len(blob),
         "sha256": hashlib.sha256(blob).hexdigest(),
         "tensors": {k: list(t.shape) for k, t in tensors.items()},

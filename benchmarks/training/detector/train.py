@@ -21,7 +21,6 @@ from benchmarks.training.recipe.shards import ScenePool, SeedRanges, ShardStore
 from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.detection.adaptation import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
@@ -158,9 +157,8 @@ def started(config: DetectorConfig) -> ResidualUNet:
     # a run's snapshot has no JSON next to it, and so no checksum; exported weights have
     snapshot = path.suffix == ".safetensors" and not path.with_suffix(".json").exists()
     state, _ = load_state(path) if snapshot else load_weights(config.start, "detector")
-    start_state, adapted_state = split_state(state)
     try:
-        model.load_state_dict(adapted_state or start_state)
+        model.load_state_dict(state)
     except RuntimeError as error:
         raise ValueError(
             f"the weights {config.start} do not fit model.widths {list(config.model.widths)}: give "

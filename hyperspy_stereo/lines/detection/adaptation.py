@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.lines.detection.context_network import ContextNetwork
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, check_calibration
 from hyperspy_stereo.lines.detection.enlarging import resample_lines
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised, scale_shape
@@ -24,7 +25,7 @@ from hyperspy_stereo.weights.weight_files import ADAPTED
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.detection.detector import Detector
 
-ENLARGEMENT = 1.5  # over the scale of the detector
+PLAIN_ENLARGEMENT = 1.5  # over the scale of the detector, for a copy without DINOv2
 MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
 PREFIX = "adapted."  # of the names of the copy's tensors
 # Distances are root mean square differences of the logarithms of the encoder's mean activations.
@@ -106,7 +107,7 @@ def measure_likeness(image: np.ndarray, is_valid: np.ndarray, detector: Detector
 
     The image has its given pixels, as those had whose appearance the weights contain.
     """
-    if detector.network.adapted is None:
+    if detector.adapted is None:
         return 0.0
     prepared, _ = reduce_image(image, is_valid, 1.0)
     appearance = detector.network.appearance(normalised(prepared))
@@ -125,19 +126,22 @@ def with_adapted(
     image: np.ndarray, maps: Maps, factor: float, detector: Detector, likeness: float
 ) -> Maps:
     """Merge the answer of an adapted network into the maps, as far as it knows such images."""
-    assert detector.network.adapted is not None
-    adapted = predict_adapted(image, factor, detector.network.adapted)
+    assert detector.adapted is not None
+    adapted = predict_adapted(image, factor, detector.adapted)
     return Adaptation.from_info(detector.info).merge(maps, adapted, likeness)
 
 
-def adapted_channels(image: np.ndarray, factor: float) -> np.ndarray:
-    """Return the input of an adapted network, for an image that is detected at scale `factor`."""
-    return normalised(resized(image, scale_shape(image.shape, factor * ENLARGEMENT)))
+def scale_channels(image: np.ndarray, factor: float) -> np.ndarray:
+    """Return the input channels of a U-Net for an image that is enlarged by a factor."""
+    return normalised(resized(image, scale_shape(image.shape, factor)))
 
 
-def predict_adapted(image: np.ndarray, factor: float, network: Network) -> Maps:
+def predict_adapted(image: np.ndarray, factor: float, network: Network | ContextNetwork) -> Maps:
     """Return an adapted network's probabilities of lines and boundaries, on the image's grid."""
-    channels = adapted_channels(image, factor)
+    if isinstance(network, ContextNetwork):
+        prediction = network.predict(image, factor)
+        return prediction.line, prediction.extended
+    channels = scale_channels(image, factor * PLAIN_ENLARGEMENT)
     upright = in_tiles(network, channels, multiple=network.multiple)
     rotated = in_tiles(network, channels[:, ::-1, ::-1], multiple=network.multiple)
     line, boundary = 0.5 * (upright + rotated[:, ::-1, ::-1])

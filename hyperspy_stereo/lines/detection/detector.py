@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -21,11 +22,23 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     thresholds,
     weights_name,
 )
-from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
+from hyperspy_stereo.lines.detection.network import Maps, Network, load_shipped, normalised
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.dinov2 import MODEL, load_encoder
 from hyperspy_stereo.neural.tiles import in_tiles
-from hyperspy_stereo.weights.weight_files import ENCODER, file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.weights.weight_files import (
+    ENCODER,
+    file_of,
+    has_context,
+    load_weights,
+    read_info,
+    restore,
+    stamp_of,
+)
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.neural.context_unet import ContextUNet
+    from hyperspy_stereo.neural.unet import ResidualUNet
 
 Weights = DetectorWeights | str | os.PathLike | None
 
@@ -44,12 +57,15 @@ class Detector:
         Tables for the probabilities of lines and of boundaries.
     context : ContextNetwork, optional
         The network that asks DINOv2, and finds the lines, if the weights have one.
+    adapted : Network or ContextNetwork, optional
+        The copy that has learned a user's labels.
     """
 
     network: Network
     info: dict[str, Any]
     calibrations: tuple[dict[str, Any], dict[str, Any]]
     context: ContextNetwork | None = None
+    adapted: Network | ContextNetwork | None = None
 
     @property
     def threshold(self) -> float:
@@ -60,7 +76,7 @@ class Detector:
     def prefers_dark_lines(self) -> bool:
         """Whether bright lines are inverted for it; a user's own network sees them as they are."""
         is_shipped = self.info["name"] in [each.value for each in DetectorWeights]
-        return is_shipped or self.context is not None or self.network.adapted is not None
+        return is_shipped or self.context is not None or self.adapted is not None
 
     def predict(self, image: np.ndarray) -> Maps:
         """Return the raw probabilities of lines and of boundaries from one pass of the U-Net."""
@@ -111,40 +127,55 @@ def detector_info(weights: Weights = None) -> tuple[Path, dict[str, Any]]:
 
 @lru_cache(maxsize=4)
 def _built(path: Path, stamp: tuple[int, ...], device: str) -> Detector:
-    from hyperspy_stereo.neural.context_unet import ContextUNet
-    from hyperspy_stereo.neural.unet import ResidualUNet, folded
-
     state, info = load_weights(path, KIND)
     start_state, adapted_state = split_state(state)
-    context = None
-    if ENCODER in info:
-        with_context = _build(ContextUNet, info["architecture"], path)
-        restore(with_context, start_state, path.stem)
-        context = ContextNetwork(with_context, device)
-        start_state, plain_info = load_weights(PLAIN.value, KIND)
-        module = ResidualUNet(**plain_info["architecture"])
-    else:
-        module = _build(ResidualUNet, info["architecture"], path)
-    if (module.inputs, module.outputs) != (2, 2):
-        raise ValueError(
-            f"{path.stem} takes {module.inputs} channels and gives {module.outputs}; a detector "
-            "takes the two of normalised() and gives lines and boundaries."
-        )
-    restore(module, start_state, path.stem)
-    network = Network(folded(module), device)
+    start = prepare_network(restore_module(start_state, info), device)
+    adapted = None
     if adapted_state:
         Adaptation.from_info(info)  # refuses a damaged entry before any work is done
-        restore(module, adapted_state, path.stem)
-        network.adapted = Network(folded(module), device)
-    return Detector(network, info, _calibrations(info), context)
+        adapted = prepare_network(restore_module(adapted_state, info), device)
+    if isinstance(start, Network):
+        return Detector(start, info, _calibrations(info), adapted=adapted)
+    plain = load_shipped(PLAIN.value, KIND, device)
+    return Detector(plain, info, _calibrations(info), start, adapted)
 
 
-def _build[Module](kind: type[Module], architecture: dict[str, Any], path: Path) -> Module:
+def restore_module(state: dict[str, Any], info: dict[str, Any]) -> ResidualUNet | ContextUNet:
+    """Return the network of some tensors, which are a part of the weights that `info` describes."""
+    from hyperspy_stereo.neural.context_unet import ContextUNet
+    from hyperspy_stereo.neural.unet import ResidualUNet
+
+    module: ResidualUNet | ContextUNet
+    if ENCODER not in info:
+        module = _build(ResidualUNet, info)
+        if (module.inputs, module.outputs) != (2, 2):
+            raise ValueError(
+                f"{info['name']} takes {module.inputs} channels and gives {module.outputs}; a "
+                "detector takes the two of normalised() and gives lines and boundaries."
+            )
+    elif has_context(state):
+        module = _build(ContextUNet, info)
+    else:  # the adapted copy in format 3
+        module = _build(ResidualUNet, read_info(PLAIN.value, KIND))
+    restore(module, state, info["name"])
+    return module
+
+
+def prepare_network(module: ResidualUNet | ContextUNet, device: str) -> Network | ContextNetwork:
+    """Return a copy of a network that is ready to detect on a device."""
+    from hyperspy_stereo.neural.unet import ResidualUNet, folded
+
+    if isinstance(module, ResidualUNet):
+        return Network(folded(module), device)
+    return ContextNetwork(deepcopy(module), device)
+
+
+def _build[Module](kind: type[Module], info: dict[str, Any]) -> Module:
     try:
-        return kind(**architecture)
+        return kind(**info["architecture"])
     except TypeError as error:
         raise ValueError(
-            f"{path.stem}.json gives the architecture {architecture}, which is none of "
+            f"{info['name']}.json gives the architecture {info['architecture']}, which is none of "
             f"{kind.__name__} ({error}): save the weights with network.architecture."
         ) from error
 

@@ -98,7 +98,6 @@ class Network:
         self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
         self._device = device
         self.multiple = module.multiple
-        self.adapted: Network | None = None  # its copy that learned a user's labels
 
     def appearance(self, channels: np.ndarray) -> np.ndarray:
         """Return the logarithm of the mean activation of each channel of the encoder."""

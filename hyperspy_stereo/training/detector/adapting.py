@@ -22,15 +22,19 @@ from hyperspy_stereo.lines.detection.adaptation import (
 )
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA
-from hyperspy_stereo.lines.detection.detector import detector_info
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds, weights_name
+from hyperspy_stereo.lines.detection.detector import (
+    detector_info,
+    load_detector,
+    prepare_network,
+    restore_module,
+)
+from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
 from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
-from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.detector.examples import Example, examples_of
 from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, pooled_f1
-from hyperspy_stereo.training.detector.tuning import tune
+from hyperspy_stereo.training.detector.tuning import Module, tune
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import Scene
 from hyperspy_stereo.weights.weight_files import (
@@ -38,6 +42,7 @@ from hyperspy_stereo.weights.weight_files import (
     ENCODER,
     check_target,
     file_of,
+    has_context,
     load_weights,
     save_weights,
 )
@@ -84,10 +89,10 @@ def adapt(
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    A plain U-Net learns the pictures, enlarged. Each half of them is held out once, to
-    measure the gain and to fit the copy's weight, calibration and threshold; then it learns all.
-    In a detection the copy is averaged with the starting weights' answer,
-    but only in images that look like the given ones. All others get the same lines as before.
+    A copy of the detector's network learns the pictures; DINOv2 stays as it is. Each half of them
+    is held out once, to measure the gain and to fit the copy's weight, calibration and threshold;
+    then it learns all. In a detection the copy is averaged with the starting weights' answer, but
+    only in images that look like the given ones. All others get the same lines as before.
 
     Parameters
     ----------
@@ -139,22 +144,18 @@ def adapt(
     about: dict[str, Any] = {key: info[key] for key in same if key in info}
     about |= {"name": Path(to).stem, "version": "1", "kind": "detector"}
     threshold, _ = thresholds(info)
+    copied_state = earlier_state or start_state
 
     with tempfile.TemporaryDirectory() as folder:
         # Without any earlier adaptation, which the new one replaces.
         plain = save_weights(Path(folder) / "start.safetensors", start_state, about)
-        groups = [examples_of(scene, plain) for scene in scenes]
+        groups = [examples_of(scene, plain, has_context(copied_state)) for scene in scenes]
     labelled = [example for group in groups for example in group]
     if not any(example.true_centre.any() for example in labelled):
         raise ValueError("The labels contain no dislocation outside the areas called 'ignore'.")
 
-    plain_state, plain_info = start_state, info
-    if ENCODER in info:  # the copy learns the look of a microscope, which needs no DINOv2
-        plain_state, plain_info = load_weights(PLAIN.value, "detector")
-    model = ResidualUNet(**plain_info["architecture"])
-    model.load_state_dict(plain_state)
-    appearances = _appearances(model, groups)
-    model.load_state_dict(earlier_state or plain_state)
+    appearances = _appearances(load_detector(name).network, groups)
+    model = restore_module(copied_state, info)
     model, answers = _cross_train(model, groups, steps, show_progressbar)
 
     # On an image that it has learned, the copy alone would always win.
@@ -178,9 +179,8 @@ def adapt(
     return AdaptedDetector(path, before, after)
 
 
-def _appearances(start: ResidualUNet, groups: Sequence[Sequence[Example]]) -> np.ndarray:
+def _appearances(network: Network, groups: Sequence[Sequence[Example]]) -> np.ndarray:
     """Return the mean appearance of the views in each group."""
-    network = Network(folded(start), "cpu")
     means = []
     for group in groups:
         views = [network.appearance(normalised(example.image)) for example in group]
@@ -189,8 +189,8 @@ def _appearances(start: ResidualUNet, groups: Sequence[Sequence[Example]]) -> np
 
 
 def _cross_train(
-    model: ResidualUNet, groups: Sequence[Sequence[Example]], steps: int, show_progressbar: bool
-) -> tuple[ResidualUNet, dict[Example, Maps]]:
+    model: Module, groups: Sequence[Sequence[Example]], steps: int, show_progressbar: bool
+) -> tuple[Module, dict[Example, Maps]]:
     """Return a copy that has learned all groups, and each one's maps from a copy that has not."""
     labelled = [example for group in groups for example in group]
     n_folds = N_FOLDS if len(groups) > 1 else 0
@@ -216,9 +216,9 @@ def _held_out_lines(
     return lines
 
 
-def _answers(model: ResidualUNet, examples: Sequence[Example]) -> dict[Example, Maps]:
+def _answers(model: Module, examples: Sequence[Example]) -> dict[Example, Maps]:
     """Return the probabilities of lines and boundaries that a trained copy gives each example."""
-    network = Network(folded(model), "cpu")
+    network = prepare_network(model, "cpu")
     return {example: predict_adapted(example.image, example.scale, network) for example in examples}
 
 

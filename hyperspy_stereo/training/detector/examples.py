@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
+from typing import NamedTuple
 
 import numpy as np
 from scipy import ndimage as ndi
@@ -16,25 +17,36 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
 from hyperspy_stereo.image.ridge_detector import check_image
-from hyperspy_stereo.lines.detection.adaptation import adapted_channels
+from hyperspy_stereo.lines.detection.adaptation import PLAIN_ENLARGEMENT, scale_channels
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.network import Maps
 from hyperspy_stereo.lines.detection.scale import reduce_image
+from hyperspy_stereo.neural.dinov2 import CELL_PX, load_encoder
 from hyperspy_stereo.neural.tiles import resized
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.labels import HALF_WIDTH
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
 
+N_WINDOWS = 16  # of an image; DINOv2 reads each once, and all crops are cut from them
+WINDOW_PX = 320
 N_CROPS = 8  # in a batch
 CROP_PX = 96
-ON_LINE_FRACTION = 0.7  # of the crops, which are centred near a labelled line
+ON_LINE_FRACTION = 0.7  # of windows and crops, which are centred near a labelled line
 MAX_LOG_ZOOM = 0.2
 MAX_LOG_CONTRAST = 0.25
 MAX_NOISE = 0.2  # over the standard deviation of a crop
+TOKEN_DROPOUT = 0.2  # fraction of DINOv2's features, lest the few windows be learned by heart
 IGNORED_WEIGHT = 0.3  # of a pixel without label, where the starting weights' answer is the target
 BOUNDARY_RADIUS_PX = 2.0  # to which boundaries are widened, since they may be drawn as polylines
 CLEARANCE_PX = 3.0  # around a labelled line, in which there is no boundary unless it is labelled
 TOLERANCE_PX = 3.0  # within which a centre line is right
+
+
+class Window(NamedTuple):
+    """A part of the `layers` (5, H, W) of an example, and the `tokens` (n, h, w) of its cells."""
+
+    layers: np.ndarray
+    tokens: np.ndarray
 
 
 @dataclass(frozen=True, eq=False)
@@ -53,6 +65,8 @@ class Example:
         Probability above which the starting weights call a pixel a line.
     scale : float
         Factor by which the starting weights enlarge the image.
+    has_context : bool
+        Whether the network that is to learn it asks DINOv2.
     """
 
     image: np.ndarray
@@ -60,6 +74,7 @@ class Example:
     start: Maps
     threshold: float
     scale: float
+    has_context: bool = False
 
     @cached_property
     def is_scored(self) -> np.ndarray:
@@ -79,7 +94,8 @@ class Example:
     @cached_property
     def layers(self) -> np.ndarray:
         """Two input channels, the targets of lines and boundaries, and the weight: (5, h, w)."""
-        channels = adapted_channels(self.image, self.scale)
+        enlargement = 1.0 if self.has_context else PLAIN_ENLARGEMENT
+        channels = scale_channels(self.image, self.scale * enlargement)
         shape = (channels.shape[1], channels.shape[2])
         start_line, start_boundary = self.start
         is_line = self.label & LINE > 0
@@ -95,12 +111,13 @@ class Example:
         return np.stack([*channels, _redraw_lines(line, shape), *smooth]).astype(np.float32)
 
     @cached_property
-    def line_positions(self) -> np.ndarray:
-        """Rows and columns (N, 2) of the labelled lines in `layers`."""
-        return np.argwhere(self.true_centre) * np.divide(self.layers.shape[1:], self.image.shape)
+    def windows(self) -> list[Window]:
+        """Random parts of the image: rotated, maybe mirrored, and a little scaled."""
+        rng = np.random.default_rng(0)
+        return [_draw_window(self, rng) for _ in range(N_WINDOWS)]
 
 
-def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
+def examples_of(scene: Scene, weights: str | Path, has_context: bool = False) -> list[Example]:
     """Return the labelled views of a scene, each once and without its data strip."""
     settings = UNetSettings(weights)
     examples = []
@@ -114,38 +131,59 @@ def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
         result = find_lines(picture, Known(is_valid), settings)
         prepared, _ = reduce_image(picture, is_valid, 1.0)
         start, scale = (result.line, result.boundary), result.decisions.scale
-        examples.append(Example(prepared, label[rows], start, result.threshold, scale))
+        examples.append(Example(prepared, label[rows], start, result.threshold, scale, has_context))
     return examples
 
 
-def draw_batch(examples: Sequence[Example], rng: np.random.Generator) -> np.ndarray:
-    """Return random crops (n, 5, h, w) of the `layers` of some examples."""
-    crops = [_draw_crop(examples[int(rng.integers(len(examples)))], rng) for _ in range(N_CROPS)]
-    return np.stack(crops)
+def draw_batch(windows: Sequence[Window], rng: np.random.Generator) -> Window:
+    """Return random crops of some windows, stacked along a first axis."""
+    crops = [_draw_crop(windows[rng.integers(len(windows))], rng) for _ in range(N_CROPS)]
+    return Window(*map(np.stack, zip(*crops, strict=True)))
 
 
-def _draw_crop(example: Example, rng: np.random.Generator) -> np.ndarray:
-    """Return a crop of the layers: rotated, maybe mirrored, and a little scaled and noisier."""
-    centre = rng.uniform(0, example.layers.shape[1:])
-    if len(example.line_positions) and rng.random() < ON_LINE_FRACTION:
-        centre = rng.choice(example.line_positions) + rng.normal(0, CROP_PX / 4, 2)
+def _draw_centre(layers: np.ndarray, rng: np.random.Generator) -> np.ndarray:
+    """Return a random row and column, mostly near a labelled line."""
+    _, _, line, _, weight = layers
+    line_positions = np.argwhere(line * weight > 0.5)
+    if len(line_positions) and rng.random() < ON_LINE_FRACTION:
+        return rng.choice(line_positions) + rng.normal(0, CROP_PX / 4, 2)
+    return rng.uniform(0, line.shape)
+
+
+def _draw_window(example: Example, rng: np.random.Generator) -> Window:
     angle = rng.uniform(0, 2 * np.pi)
     rotation = np.array([[np.cos(angle), np.sin(angle)], [-np.sin(angle), np.cos(angle)]])
     zoom = np.exp(rng.uniform(-MAX_LOG_ZOOM, MAX_LOG_ZOOM))
     matrix = zoom * rotation * [1, rng.choice([-1, 1])]
-    offset = centre - matrix @ np.full(2, CROP_PX / 2)
-    shape = (CROP_PX, CROP_PX)
-    crop = np.stack(
+    offset = _draw_centre(example.layers, rng) - matrix @ np.full(2, WINDOW_PX / 2)
+    shape = (WINDOW_PX, WINDOW_PX)
+    layers = np.stack(
         [
             ndi.affine_transform(layer, matrix, offset, shape, order=1, mode="reflect")
             for layer in example.layers
         ]
     )
-    channels = crop[:2]
+    if example.has_context:
+        return Window(layers, load_encoder().encode(layers[1]))
+    n_cells = WINDOW_PX // CELL_PX
+    return Window(layers, np.zeros((0, n_cells, n_cells), np.float32))
+
+
+def _draw_crop(window: Window, rng: np.random.Generator) -> Window:
+    """Return whole cells of a window, with another contrast and more noise."""
+    corner_px = np.clip(_draw_centre(window.layers, rng) - CROP_PX / 2, 0, WINDOW_PX - CROP_PX)
+    row, column = np.round(corner_px / CELL_PX).astype(int)
+    n_cells = CROP_PX // CELL_PX
+    tokens = window.tokens[:, row : row + n_cells, column : column + n_cells]
+    is_kept = rng.random(tokens.shape) > TOKEN_DROPOUT
+
+    top, left = CELL_PX * row, CELL_PX * column
+    layers = window.layers[:, top : top + CROP_PX, left : left + CROP_PX].copy()
+    channels = layers[:2]
     channels *= np.exp(rng.uniform(-MAX_LOG_CONTRAST, MAX_LOG_CONTRAST))
-    noise = rng.normal(0, rng.uniform(0, MAX_NOISE), shape)
+    noise = rng.normal(0, rng.uniform(0, MAX_NOISE), (CROP_PX, CROP_PX))
     channels += noise * channels.std(axis=(1, 2), keepdims=True)
-    return crop
+    return Window(layers, tokens * is_kept / (1 - TOKEN_DROPOUT))
 
 
 def _redraw_lines(mask: np.ndarray, shape: tuple[int, int]) -> np.ndarray:

@@ -1,4 +1,4 @@
-"""Trains a copy of a U-Net further, on random crops of labelled images."""
+"""Trains a copy of a detector's network further, on random crops of labelled images."""
 
 from __future__ import annotations
 
@@ -11,6 +11,14 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
+from hyperspy_stereo.lines.detection.context_network import (
+    CLUTTER,
+    CLUTTER_GRID,
+    DISLOCATION,
+    N_EXTENDED_KINDS,
+    RIDGE,
+)
+from hyperspy_stereo.neural.context_unet import ContextUNet
 from hyperspy_stereo.neural.device import working_precision
 from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.training.detector.examples import Example, draw_batch
@@ -23,28 +31,30 @@ MAX_GRADIENT_NORM = 1.0
 AVERAGE_DECAY = 0.95  # per step, of the moving average of the weights
 BOUNDARY_WEIGHT = 0.5  # in the loss
 
+Module = ResidualUNet | ContextUNet
+
 
 def tune(
-    start: ResidualUNet, examples: Sequence[Example], steps: int, on_step: Callable[[], object]
-) -> ResidualUNet:
+    start: Module, examples: Sequence[Example], steps: int, on_step: Callable[[], object]
+) -> Module:
     """Return the moving average of a copy of a network that learns some examples."""
     device = "cuda" if torch.cuda.is_available() else "cpu"
     is_bfloat16 = working_precision(device) == torch.bfloat16
-    network = deepcopy(start).to(device)
+    network = deepcopy(start).to(device, memory_format=torch.channels_last)  # type: ignore[call-overload]
     network.eval()  # a few images would spoil the statistics of the batch norms
     kernels = [each for each in network.parameters() if each.ndim > 1]
-    for kernel in kernels:
-        kernel.data = kernel.data.contiguous(memory_format=torch.channels_last)
     average = deepcopy(network).requires_grad_(False)
     others = [each for each in network.parameters() if each.ndim == 1]
     optimiser = torch.optim.AdamW(
         [{"params": kernels, "weight_decay": WEIGHT_DECAY}, {"params": others, "weight_decay": 0.0}]
     )
 
+    windows = [window for example in examples for window in example.windows]
     for step in range(steps):
-        crops = torch.from_numpy(draw_batch(examples, np.random.default_rng(step))).to(device)
+        batch = draw_batch(windows, np.random.default_rng(step))
+        crops, tokens = (torch.from_numpy(each).to(device) for each in batch)
         with torch.autocast(device, torch.bfloat16, enabled=is_bfloat16):
-            logits = network(crops[:, :2].contiguous(memory_format=torch.channels_last))
+            logits = _predict_logits(network, crops[:, :2], tokens)
         optimiser.zero_grad()
         _measure_loss(logits.float(), *crops[:, 2:].unbind(1)).backward()
         torch.nn.utils.clip_grad_norm_(network.parameters(), MAX_GRADIENT_NORM)
@@ -57,6 +67,21 @@ def tune(
             mean.lerp_(value.detach(), 1 - decay)
         on_step()
     return average.cpu()
+
+
+def _predict_logits(network: Module, channels: Tensor, tokens: Tensor) -> Tensor:
+    """Return the logits (N, 2, H, W) of lines and of boundaries."""
+    channels = channels.contiguous(memory_format=torch.channels_last)
+    if isinstance(network, ResidualUNet):
+        return network(channels)
+    logits = network(channels, *network.context(tokens.permute(0, 2, 3, 1)))
+    ridge = logits[:, RIDGE]
+    dislocation = logits[:, DISLOCATION]
+    # The logit of the product of both probabilities.
+    line = -torch.stack([-ridge, -dislocation, -ridge - dislocation]).logsumexp(dim=0)
+    extended = logits[:, CLUTTER, *CLUTTER_GRID][:, :N_EXTENDED_KINDS].amax(dim=1, keepdim=True)
+    boundary = functional.interpolate(extended, line.shape[1:])
+    return torch.cat([line[:, None], boundary], dim=1)
 
 
 def _learning_rate(step: int, steps: int) -> float:

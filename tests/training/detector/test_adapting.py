@@ -8,9 +8,6 @@ from safetensors.numpy import load_file
 from scipy import ndimage as ndi
 from skimage.io import imsave
 
-from benchmarks.training.config import EngineSettings
-from benchmarks.training.detector.config import DetectorConfig
-from benchmarks.training.detector.train import started
 from benchmarks.training.evaluation.scores import line_scores
 from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph, StereoPair
@@ -36,6 +33,7 @@ def picture(seed):
 
 @pytest.fixture
 def quick(monkeypatch):
+    monkeypatch.setattr(examples, "N_WINDOWS", 2)
     monkeypatch.setattr(examples, "N_CROPS", 2)
     monkeypatch.setattr(examples, "CROP_PX", 64)
 
@@ -45,11 +43,11 @@ def detect(image, weights):
     return Micrograph(image).detect_dislocations(weights=weights, **settings)
 
 
-def adapt_to_pile_up(folder, weights):
+def adapt_to_pile_up(folder, weights, noise_level=0.3):
     """Return some weights, adapted to three frames of one faint pile-up; and a fourth frame."""
     scene = strained_scene(2_550_110, 160, subject="pile-up")
     image, lines = scene.clean[0], scene.label[0] & LINE > 0
-    noise = np.random.default_rng(0).normal(0, 0.3 * image.std(), (4, *image.shape))
+    noise = np.random.default_rng(0).normal(0, noise_level * image.std(), (4, *image.shape))
     *frames, further = (labelled_pair(frame, frame, lines) for frame in image + noise)
     to = folder / "mine.safetensors"
     return adapting.adapt(frames, to, weights, steps=30, show_progressbar=False), further
@@ -57,7 +55,10 @@ def adapt_to_pile_up(folder, weights):
 
 @pytest.fixture(scope="module")
 def adapted(tmp_path_factory):
-    return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), None)
+    """The default detector needs more noise than the plain one to leave room for a gain."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(examples, "N_WINDOWS", 4)
+        return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), None, noise_level=1.5)
 
 
 @pytest.mark.slow
@@ -87,17 +88,21 @@ def test_an_unlike_image_keeps_its_lines_and_warns(adapted):
 
 
 @pytest.mark.slow
-def test_a_longer_training_continues_from_the_adapted_network(adapted):
-    mine, _ = adapted
-    model = started(DetectorConfig(EngineSettings(steps=1), start=str(mine.path)))
-    assert np.array_equal(model.head[0].bias.detach(), load_file(mine.path)["adapted.head.0.bias"])
+def test_the_default_detector_itself_learns_and_gains_on_a_further_frame(adapted):
+    mine, frame = adapted
+    tensors = load_file(mine.path)
+    name = "context.reduce.weight"
+    assert not np.array_equal(tensors[f"adapted.{name}"], tensors[name])
+    shipped, tuned = (detect(frame.clean[0], weights) for weights in (None, mine))
+    before, after = (line_scores(maps.mask()[0], frame.label[0])["f1"] for maps in (shipped, tuned))
+    assert after > before + 0.05
 
 
 @pytest.mark.slow
 def test_weights_have_the_lowest_format_that_describes_them(adapted, tmp_path):
     mine, _ = adapted
     plain = save_weights(tmp_path / "plain.safetensors", *load_weights(SHIPPED, "detector"))
-    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 3]
+    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 4]
 
 
 @pytest.mark.slow
