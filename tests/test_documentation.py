@@ -62,7 +62,6 @@ SIGNED = "lines with correct signed b"
 CORRECT = "assigned b correct"
 
 FRAMES = ("three frames", "four frames", "six frames")
-SPECIMENS = ("lamellae with", "foils with", "irradiated foils", "irradiated lamellae", "nitride")
 SEGMENTS = ("two rings of", "four rings of", "four quadrants")
 ONE_SCAN = "10 independent ordinary scans"
 CHAIN = "the whole scan, by the chain"
@@ -106,30 +105,23 @@ MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
 HARD_VECTORS = [Cell(HARD, "agree"), Cell(HARD, "defects found", (1,))]
 UNSEEN_LENGTH = [percent("the default, twelve", "error")]
 MARKED = [percent("none", "false fraction"), percent("three", "false fraction")]
-WORST_FOIL = percent("irradiated lamellae", RECALL, 1)
 # For each line with figures, in order and by some of its words: the sources of each of its cells.
 # A line of prose is one cell. A number is a constant of the benchmarks.
 REPEATED_CELLS = {
     README: {
         "Recall is the fraction": [TOLERANCES],
         "| one scan": [
-            [percent(CHAIN, RECALL)],
-            [Cell(ONE_SCAN, DEPTH_ERROR)],
-            [percent(REFINED, SIGNED)],
+            [percent(CHAIN, RECALL, 0)],
+            [percent("among them, the scan without", RECALL)],
         ],
-        "| four to sixteen segments": [[percent(SEGMENTS, RECALL)]],
-        "clean foils": [
-            [percent(EIGHT_IMAGES, RECALL)],
-            [Cell(EIGHT_IMAGES, DEPTH_ERROR)],
-            [percent(EIGHT_IMAGES, UNSIGNED)],
+        "| four quadrants": [[percent("four quadrants", RECALL, n)] for n in (0, 1)],
+        "| eight micrographs": [
+            [percent(EIGHT_IMAGES, RECALL, 0)],
+            [percent("irradiated lamellae", RECALL, 0)],
         ],
-        "with ion damage": [
-            [percent(SPECIMENS, RECALL), WORST_FOIL],
-            [Cell(SPECIMENS, DEPTH_ERROR)],
-            [percent(SPECIMENS, UNSIGNED)],
-        ],
+        "| published": [[Cell(TUNED, "agree"), Cell(TUNED, "defects found", (1,))], HARD_VECTORS],
+        "| one measured image": [[percent("the default, six", "error")], UNSEEN_LENGTH],
         "at one depth": [[percent(CHAIN, BASELINE)]],
-        "measured tilt series": [MEASURED_SERIES + HARD_VECTORS + UNSEEN_LENGTH + MARKED],
     },
     SUMMARY: {
         "Recall is the fraction": [TOLERANCES],

@@ -31,8 +31,8 @@ def test_a_prediction_passes_if_it_beats_a_flat_network_in_all_images():
     np.testing.assert_allclose(prediction.flat_distances, 4.6)
     assert prediction.passed is True and prediction.worst_image == 2
     assert describe_prediction(prediction) == (
-        "passed: left-out images show the lines 0.8 nm from the prediction, and 4.6 nm from the "
-        "constant-depth baseline"
+        "passed: left-out images show the lines 0.8 nm from the prediction, and 4.6 nm from a "
+        "flat network"
     )
     warn_if_mispredicted(prediction, NAMES)
 

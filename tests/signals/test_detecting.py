@@ -254,6 +254,6 @@ def test_lazy_views_are_judged_when_they_are_there(tiny_detector):
     for images in (noise, da.from_array(noise)):
         with pytest.warns(UserWarning) as told:
             StereoPair.from_images(*images, 8).detect_dislocations().reconstruct()
-        said.append({str(w.message) for w in told if str(w.message).startswith("view ")})
+        said.append({str(w.message) for w in told if str(w.message).startswith("In ")})
     assert said[0]
     assert said[1] == said[0]

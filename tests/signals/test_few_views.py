@@ -318,7 +318,7 @@ def test_the_weights_of_segments_are_refused_for_a_scan(scan):
 def test_results_that_are_hardly_better_than_flat_say_so(scan, of_scan, method, dose_fraction):
     innermost = scan.virtual_stereo(segments=12).inav[:4]
     innermost.data[:] = np.random.default_rng(0).binomial(innermost.data.astype(int), dose_fraction)
-    with pytest.warns(UserWarning, match=r"constant-depth baseline.*s\.reconstruct\(\)"):
+    with pytest.warns(UserWarning, match=r"one depth for all lines.*s\.reconstruct\(\)"):
         lines = innermost.detect_dislocations(method).reconstruct()
     assert "nearly_flat" in doubt_codes_of(lines)
     flat = lines.replaced(points=lines.points * (1, 1, 0))

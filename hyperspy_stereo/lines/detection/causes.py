@@ -43,7 +43,7 @@ DESCRIPTIONS = {
     Cause.TRACE: "slip trace or fault",
     Cause.LOOK_ALIKE: "fringe, curtain or particle",
     Cause.STRAIGHT: "straight through the image",
-    Cause.CLASSIFIED: "artefact by DINOv2",
+    Cause.CLASSIFIED: "other artefact",
     Cause.BOUNDARY: "boundary or edge",
     Cause.FRINGE: "fringe, contour or curtain",
     Cause.PARTICLE: "particle, void or damage",

@@ -12,7 +12,7 @@ from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.summaries import format_depth
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 
-HARDLY_BETTER = "The depths may be hardly better than a constant-depth baseline"
+HARDLY_BETTER = "The depths may be hardly better than one depth for all lines"
 # Flat lines have a third of their length at its depth; this is the estimate of a traced result.
 MIN_ESTIMATED_RECALL = 0.57
 # Of matched lines: the depth that the middle 80 % of the points span, in their median sigmas.

@@ -47,7 +47,7 @@ PLURALS = {
     Kind.BOUNDARY: "boundaries",
     Kind.CONFIRMED_FAULT: "stacking faults",
     Kind.MARKED: "lines like those marked as false",
-    Kind.CLASSIFIED: "artefacts by DINOv2",
+    Kind.CLASSIFIED: "other artefacts",
 }
 
 

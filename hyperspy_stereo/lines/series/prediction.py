@@ -238,7 +238,7 @@ def describe_prediction(prediction: Prediction) -> str:
         return f"{VERDICTS[verdict]}: {reason}"
     text = (
         f"{VERDICTS[verdict]}: left-out images show the lines {prediction.distance:.1f} nm from "
-        f"the prediction, and {prediction.flat_distance:.1f} nm from the constant-depth baseline"
+        f"the prediction, and {prediction.flat_distance:.1f} nm from a flat network"
     )
     return f"{text}; {reason}" if reason else text
 

@@ -210,7 +210,7 @@ def prediction_html(network: Any) -> str:
         return html_paragraphs([caption])
     caption += (
         " Images were left out in turn, and the lines were fitted to the others. The "
-        "constant-depth baseline has the same lines in the middle plane of the foil. Bars are "
+        "flat network has the same lines in the middle plane of the foil. Bars are "
         "medians, and whiskers join the quartiles."
     )
     figure = new_figure(WIDTH_INCH, 3.6, layout="constrained")

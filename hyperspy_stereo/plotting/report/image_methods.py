@@ -313,8 +313,8 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
     return [
         procedure,
         f"The images showed the lines at a median distance of {prediction.distance:.1f} nm from "
-        f"the prediction, and of {prediction.flat_distance:.1f} nm from a constant-depth baseline, "
-        "which is the same network flattened into the middle plane of the "
+        f"the prediction, and of {prediction.flat_distance:.1f} nm from a flat network, "
+        "which has the same lines in the middle plane of the "
         f"foil{'' if prediction.passed else ': the cross-validation failed'}.",
     ]
 

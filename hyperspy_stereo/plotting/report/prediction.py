@@ -83,7 +83,7 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction, numbers:
         ax.add_collection(lines, autolim=False)
     ax.legend(
         [Line2D([], [], color=colour, lw=1.3, path_effects=rim) for colour in (PREDICTED, FLAT)],
-        ["predicted by the others", "constant-depth baseline"],
+        ["predicted by the others", "flat network"],
         loc="upper center",
         bbox_to_anchor=(0.5, 0),
         ncols=2,
@@ -98,7 +98,7 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str], numbers: lis
     highest = 0.0
     for side, positions, colour, name in (
         (-1, prediction.predicted, PREDICTED, "prediction"),
-        (1, prediction.flat, FLAT, "constant-depth baseline"),
+        (1, prediction.flat, FLAT, "flat network"),
     ):
         distances = distances_from_seen(prediction, positions)
         by_image = [distances[prediction.image == index] for index in judged]

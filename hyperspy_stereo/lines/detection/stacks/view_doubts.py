@@ -42,10 +42,20 @@ def warn_of_lines(
         for reason in doubts:
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
-        named = ", ".join(str(number) for number in numbers)
         is_for_the_eye = reason in of_removed or reason.startswith(UNCERTAIN)
         code = DoubtCode.LINES_UNCHECKED if is_for_the_eye else None
-        report_doubt(f"view {named}: {reason}", ImageQualityWarning, code)
+        named = _name_images(numbers, list(results))
+        report_doubt(f"In {named}, {reason}", ImageQualityWarning, code)
+
+
+def _name_images(numbers: list[int], all_numbers: list[int]) -> str:
+    """Return some views in words; those of a longer stack are counted from 1."""
+    if len(all_numbers) == 1:
+        return "this image"
+    if all_numbers == [0, 1]:
+        return "both images" if len(numbers) == 2 else f"the {('left', 'right')[numbers[0]]} image"
+    listed = ", ".join(str(number + 1) for number in numbers)
+    return f"image {listed}" if len(numbers) == 1 else f"images {listed}"
 
 
 def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[str]:
