@@ -86,7 +86,7 @@ package-tests: $(READY)
 	@# tests/conftest.py sets the order.
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
 		-p no:nbmake --doctest-modules --ignore=tests/browser --ignore=tests/test_documentation.py \
-		--ignore=tests/test_documented_commands.py -m "not slow" \
+		--ignore=tests/test_documented_commands.py --ignore=tests/test_solutions.py -m "not slow" \
 		tests hyperspy_stereo
 
 # The tests that are marked slow, such as whole jobs and the manual's code; and the manual's pages.
@@ -98,11 +98,12 @@ slow-package-tests: $(READY)
 		-p no:nbmake --ignore=tests/browser -m slow tests
 
 # The widgets in a browser, the manual's commands, and the tutorials but for 07, which
-# make fresh runs.
+# make fresh runs. test_solutions.py runs 02 and 03, with the code of their solutions.
 notebook-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=5 --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --ignore=tests/browser/test_tutorial.py \
-		--ignore-glob='notebooks/07_*' tests/browser tests/test_documented_commands.py notebooks
+		--ignore-glob='notebooks/0[237]_*' tests/browser tests/test_documented_commands.py \
+		tests/test_solutions.py notebooks
 
 lab: $(READY)
 	@# With this PATH, a notebook finds the command hyperspy-stereo. The tutorials link to docs/.

@@ -61,7 +61,8 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
     except ValueError:  # a refusal has found nothing, and says why
         return line_scores(None, truth) | {"est.": np.nan, "warns": 1.0}
     estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall") or np.nan
-    is_told = DoubtCode.POORLY_TRACED in doubt_codes_of(lines) or lines.n_lines == 0
+    of_poor_result = {DoubtCode.POORLY_TRACED, DoubtCode.NEARLY_FLAT}
+    is_told = bool(of_poor_result & doubt_codes_of(lines)) or lines.n_lines == 0
     scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
     scores |= lengths_by_kind(lines, truth)
     return scores | _density_scores(lines, truth) | junction_counts(lines, truth)

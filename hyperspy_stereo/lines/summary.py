@@ -198,14 +198,20 @@ def _describe_depths(network: LineSet) -> str:
     return f"{text} from the focus" if is_of_one_scan else text
 
 
+def describe_caution(network: LineSet) -> str:
+    """Return the doubts that void the depths of a network, in one clause; empty if it has none."""
+    codes = doubt_codes_of(network)
+    doubts = dict.fromkeys(text for code, text in DOUBTS_OF_DEPTHS.items() if code in codes)
+    return ", and ".join(doubts)
+
+
 def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]]:
     """Return the doubts that void the depths, to stand right below the estimates."""
-    flags = doubt_codes_of(network)
-    doubts = dict.fromkeys(text for doubt, text in DOUBTS_OF_DEPTHS.items() if doubt in flags)
+    caution = describe_caution(network)
     consequence = "; the estimates do not allow for that" if has_estimate else ""
     if has_void_depths(network):
         consequence = "; sigma is therefore at least a third of the thickness"
-    return [("caution", ", and ".join(doubts) + consequence)] if doubts else []
+    return [("caution", caution + consequence)] if caution else []
 
 
 def _planar_figures(network: LineSet) -> list[tuple[str, str]]:

@@ -28,6 +28,7 @@ from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import stored_part
 from hyperspy_stereo.lines.series.record import find_foil_middle, first_image, fitted_pixel_size
+from hyperspy_stereo.lines.summary import describe_caution
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
@@ -340,6 +341,7 @@ def network_scene(
         is_numbered_elsewhere = network.refocused_image is not None or network.series is not None
         numbers = is_numbered_elsewhere and network.n_lines <= MAX_NUMBERED_LINES
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
+    caution = describe_caution(network)
     scene = Scene(
         foil=foil,
         lines=replace(tubes, line_labels=tuple(titles), line_numbers=tuple(labels_of(network))),
@@ -350,6 +352,7 @@ def network_scene(
         title=f"{network.n_lines} dislocation lines",
         units=units,
         depth_origin=find_foil_middle(network) or 0.0,
+        caution=f"Caution: {caution}." if caution else "",
     )
     scene = with_tomogram(scene, volume, threshold)
     return (scene if boundaries is None else with_planes(scene, boundaries)).coloured_by(colour)

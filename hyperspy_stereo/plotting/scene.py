@@ -430,6 +430,8 @@ class Scene:
     tomogram: Tomogram | None = None
     # The z from which the depths of colours and sections count.
     depth_origin: float = 0.0
+    # Why the depths are in doubt, as a sentence that every picture carries.
+    caution: str = ""
 
     @property
     def scalars(self) -> dict[str, Scalar]:

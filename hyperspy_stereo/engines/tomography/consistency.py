@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from functools import reduce
 
 import numpy as np
+import scipy  # scipy.signal is slow to import, and is loaded only when it is used
 from scipy import fft, ndimage, sparse
-from scipy.signal.windows import tukey
 
 from hyperspy_stereo.engines.tomography.cleaning import noise_sigma
 from hyperspy_stereo.engines.tomography.reconstruction import SLICES_AT_ONCE, TiltSeries, ray_matrix
@@ -133,7 +133,8 @@ def other_tilt_axis(integrals: np.ndarray) -> float | None:
     """
     factor = min(math.ceil(max(integrals.shape[1:]) / MAX_AXIS_SIDE_PX), min(integrals.shape[1:]))
     views = np.stack([binned(view, factor, crop=True) for view in integrals])
-    taper = np.outer(*(tukey(side, 0.2) for side in views.shape[1:])).astype(np.float32)
+    windows = [scipy.signal.windows.tukey(side, 0.2) for side in views.shape[1:]]
+    taper = np.outer(*windows).astype(np.float32)
     shape = 2 * np.array(taper.shape)
     spectra = fft.rfft2(taper * (views - views.mean(axis=(1, 2), keepdims=True)), tuple(shape))
 

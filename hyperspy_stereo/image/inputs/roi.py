@@ -1,4 +1,7 @@
-"""The argument ``roi``: a region of interest of HyperSpy, or a mask."""
+"""The argument ``roi``: a region of interest of HyperSpy, or a mask.
+
+``hyperspy.roi`` brings matplotlib, so it is imported only once there is a region.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +9,11 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
-from hyperspy import roi as rois
 from hyperspy.signals import BaseSignal
 from skimage.measure import points_in_poly
 
 from hyperspy_stereo.geometry.polygon import fill_polygon
 from hyperspy_stereo.image.sampling import nearest_values
-
-Shape = rois.RectangularROI | rois.CircleROI | rois.PolygonROI
 
 
 class Grid(NamedTuple):
@@ -38,6 +38,8 @@ def mask_of_roi(roi: Any, signal: BaseSignal) -> np.ndarray | None:
     """Return which pixels (H, W) of a signal's images are in a region; None without a region."""
     if roi is None:
         return None
+    from hyperspy import roi as rois
+
     x_axis, y_axis = axes = signal.axes_manager.signal_axes
     grid = Grid.of_axes(axes)
     if not isinstance(roi, rois.BaseROI):
@@ -58,6 +60,8 @@ def mask_of_roi(roi: Any, signal: BaseSignal) -> np.ndarray | None:
 
 def roi_contains(roi: Any, x: np.ndarray, y: np.ndarray, grid: Grid) -> np.ndarray:
     """Return which positions are in a region of interest, or in a mask of the pixels of a grid."""
+    from hyperspy import roi as rois
+
     if not isinstance(roi, rois.BaseROI):
         pixels = grid.to_pixels(np.stack([x, y], axis=-1))
         return nearest_values(np.pad(_check_mask(roi, grid.shape), 1), pixels + 1)
@@ -73,13 +77,17 @@ def roi_contains(roi: Any, x: np.ndarray, y: np.ndarray, grid: Grid) -> np.ndarr
 
 def describe_roi(roi: Any) -> str:
     """Return a region of interest in words, for records and messages."""
+    from hyperspy import roi as rois
+
     if isinstance(roi, rois.BaseROI):
         return repr(roi)
     return f"a mask of {np.count_nonzero(_values_of(roi))} pixels"
 
 
 def _check_shape(roi: Any) -> Any:
-    if not isinstance(roi, Shape):
+    from hyperspy import roi as rois
+
+    if not isinstance(roi, rois.RectangularROI | rois.CircleROI | rois.PolygonROI):
         raise TypeError(_wrong_kind(roi))
     if not roi.is_valid() or (isinstance(roi, rois.PolygonROI) and not roi.vertices):
         raise ValueError(

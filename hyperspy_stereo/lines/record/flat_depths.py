@@ -22,13 +22,10 @@ PRECISE_DISPARITY_PX = 0.15  # with a smaller sigma, lines at one depth are a fi
 MANY_SEGMENTS = 16
 
 
-def warn_if_traced_flat(has_scan: bool, recall: float, n_segments: int, causes: list[str]) -> None:
-    """Warn if little of the length is estimated to be at its depth, for some `causes`."""
-    if recall >= MIN_ESTIMATED_RECALL:
-        return
-    # For a whole scan, the warning of a poor result has named the causes already.
-    remedies = [*(causes if n_segments else []), _advise_on_detectors(has_scan, n_segments)]
-    _warn("half of the visible length or more may be at a wrong depth", " ".join(remedies))
+def warn_of_traced_flat(has_scan: bool, n_segments: int, causes: list[str]) -> None:
+    """Warn that little of the length is estimated to be at its depth, for some `causes`."""
+    remedies = [*causes, _advise_on_detectors(has_scan, n_segments)]
+    _warn("half of the visible length or more may be missing or misplaced", " ".join(remedies))
 
 
 def warn_if_matched_flat(lines: LineSet, has_scan: bool) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import re
+import textwrap
 from functools import partial
 
 import numpy as np
@@ -27,6 +28,7 @@ from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png
 MARGIN_FACTOR = 1.06  # on the distance at which a scene would fill its picture
 LEGEND_INCH = 1.35  # width of a list of Burgers vectors at 10 pt
 LABEL_SIZE_PT = 11
+CAUTION_SIZE_PT, CAUTION_COLOUR = 8, "#a33b00"
 LETTER_WIDTH = 0.65  # of bold labels, as a fraction of their size
 
 
@@ -196,6 +198,18 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
         x, y = project(label.position)[:2]
         text = ax.text(x, y, label.text, color=label.colour, fontsize=8)
         text.set(ha="center", va="center", zorder=7, path_effects=halo)
+    write_caution(scene, ax)
+
+
+def write_caution(scene: Scene, ax: Axes, alignment: str = "top") -> None:
+    """Write the caution of a scene at the upper edge of some axes, with a vertical `alignment`."""
+    if not scene.caution:
+        return
+    width_pt = 72 * ax.bbox.width / ax.figure.dpi
+    n_letters = max(int(width_pt / (LETTER_WIDTH * CAUTION_SIZE_PT)), 1)
+    text = ax.text(0.01, 0.99, textwrap.fill(scene.caution, n_letters), transform=ax.transAxes)
+    text.set(color=CAUTION_COLOUR, fontsize=CAUTION_SIZE_PT, va=alignment, zorder=8)
+    text.set_path_effects([withStroke(linewidth=2.5, foreground="white")])
 
 
 def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
@@ -288,15 +302,30 @@ def bar_png(scene: Scene, height: int, scale: float = 1.0) -> bytes:
     return png_of(figure)
 
 
+@plain_style
+def _draw_caution(scene: Scene, size: tuple[int, int], scale: float) -> Image.Image:
+    """Return a transparent image of some width and height, with the caution of a scene."""
+    dpi = 100.0 * scale
+    figure = new_figure(size[0] / dpi, size[1] / dpi, dpi)
+    ax = figure.add_axes((0.0, 0.0, 1.0, 1.0))
+    ax.axis("off")
+    write_caution(scene, ax)
+    figure.savefig(buffer := io.BytesIO(), format="png", dpi=dpi, transparent=True)
+    return Image.open(buffer).convert("RGBA")
+
+
 def add_colour_key(screenshot: bytes, scene: Scene, scale: float) -> bytes:
-    """Return a browser's PNG of a scene, which is enlarged by `scale`, beside its colour key."""
-    if not scene.scalars or not (scene.scalar.legend or scene.scalar.has_bar):
+    """Return a browser's PNG of a scene, enlarged by `scale`, with its colour key and caution."""
+    has_key = bool(scene.scalars) and bool(scene.scalar.legend or scene.scalar.has_bar)
+    if not (has_key or scene.caution):
         return screenshot
     view = Image.open(io.BytesIO(screenshot)).convert("RGBA")
     key = Image.open(io.BytesIO(bar_png(scene, round(view.height / scale), scale)))
-    whole = Image.new("RGBA", (view.width + key.width, view.height), "white")
+    whole = Image.new("RGBA", (view.width + has_key * key.width, view.height), "white")
     whole.alpha_composite(view)
     whole.paste(key, (view.width, 0))
+    if scene.caution:
+        whole.alpha_composite(_draw_caution(scene, view.size, scale))
     mark, buffer = PngInfo(), io.BytesIO()
     mark.add_text("Comment", PICTURE_MARK)
     whole.save(buffer, "png", pnginfo=mark)

@@ -29,6 +29,7 @@ def scene_html(scene: Scene) -> str:
     data = json.dumps(scene_data(scene), separators=(",", ":")).replace("<", "\\u003c")
     parts = {
         "@TITLE@": escape(scene.title),
+        "@CAUTION@": escape(scene.caution),
         "@STYLE@": text_of("page.css"),
         "@SCRIPT@": "\n".join(map(text_of, scripts)),
         "@DATA@": data,

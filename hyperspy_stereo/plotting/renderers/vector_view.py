@@ -19,7 +19,11 @@ from matplotlib.transforms import Affine2D, ScaledTranslation
 
 from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, LineLabels, place_axis_names
-from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
+from hyperspy_stereo.plotting.renderers.matplotlib_view import (
+    near_faces,
+    warped_picture,
+    write_caution,
+)
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.style import PaperFigure, literal
 
@@ -61,6 +65,7 @@ def print_figure(
     margin = MARGIN * CANVAS[1]
     ax.set(xlim=(left - margin, right + margin), ylim=(bottom + margin, top - margin), aspect=1)
     ax.set_axis_off()
+    write_caution(scene, ax, alignment="bottom")  # above the foil, which fills the axes
     if scene.scalars:
         _draw_key(scene, ax, line_width, font_size)
     return ax.figure.figure  # type: ignore[return-value]  # of a subfigure, its figure

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy import ndimage, optimize, signal, sparse
+import scipy  # scipy.signal is slow to import, and is loaded only when it is used
+from scipy import ndimage, optimize, sparse
 from scipy.interpolate import BSpline
 
 from hyperspy_stereo.scan.disc import Disc
@@ -85,7 +86,7 @@ def find_bands(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None = None) 
     power = np.array([pixels.stripe_power(azimuth) for azimuth in azimuths])
     if power.max() < _min_power(pixels):
         return []
-    peaks, _ = signal.find_peaks(np.tile(power, 3), prominence=MIN_RIVAL_POWER * power.max())
+    peaks, _ = scipy.signal.find_peaks(np.tile(power, 3), prominence=MIN_RIVAL_POWER * power.max())
     peaks = peaks[(peaks >= 180) & (peaks < 360)] - 180
     bands = []
     for peak in peaks[np.argsort(-power[peaks])][:4]:

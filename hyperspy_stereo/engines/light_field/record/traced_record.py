@@ -22,7 +22,7 @@ from hyperspy_stereo.engines.light_field.record.quality import Quality, causes_o
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.field_map import FieldMap
-from hyperspy_stereo.lines.record.flat_depths import warn_if_traced_flat
+from hyperspy_stereo.lines.record.flat_depths import MIN_ESTIMATED_RECALL, warn_of_traced_flat
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -58,14 +58,14 @@ def judge_traced(
     }
     record |= quality.to_record()
     causes = causes_of_poor_result(cores, quality)
-    # Segments seldom reach what is asked of a whole scan.
-    if quality.is_poor and not cores.n_segments:
+    if quality.recall < MIN_ESTIMATED_RECALL:
+        warn_of_traced_flat(has_scan, cores.n_segments, causes)
+    elif quality.is_poor and not cores.n_segments:  # segments seldom reach what is asked of a scan
         report_doubt(
             f"Much of the visible length may be missing, or at a wrong depth. {' '.join(causes)}",
             ImageQualityWarning,
             DoubtCode.POORLY_TRACED,
         )
-    warn_if_traced_flat(has_scan, quality.recall, cores.n_segments, causes)
     if cores.is_mirrored:
         report_doubt(
             "The depths may be mirrored: by their contrast, the lines nearest to the source "

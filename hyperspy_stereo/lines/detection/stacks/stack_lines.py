@@ -31,13 +31,14 @@ Detect = Callable[[np.ndarray, np.ndarray], ImageLines]
 def detect_now(
     detect: Detect, views: np.ndarray, show_progressbar: bool | None
 ) -> list[ImageLines]:
-    import dask
+    import dask.threaded
 
     others = partners(len(views))
     tasks = [dask.delayed(detect)(view, views[n]) for view, n in zip(views, others, strict=True)]
     workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
     # A thread has a heap of its own, whose freed memory the later steps cannot use.
-    scheduler = "threads" if workers > 1 else "synchronous"
+    # For the name of a scheduler, dask would import distributed.
+    scheduler = dask.threaded.get if workers > 1 else dask.get
     with follow_dask(show_progressbar, PROGRESS_DELAY_SECONDS), shared_threads(workers):
         return list(dask.compute(*tasks, scheduler=scheduler, num_workers=workers))
 
