@@ -1,16 +1,15 @@
-"""Correcting detected lines with the mouse, while the 3D view follows."""
+"""The inspector of a stereo pair, whose corrections are fitted to both views."""
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import ipywidgets as widgets
 import numpy as np
 from numpy.typing import ArrayLike
 from skimage.measure import points_in_poly
 
+from hyperspy_stereo.engines.light_field.by_hand.change import find_new_lines
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.views import parallax_axis
 from hyperspy_stereo.lines.editing import (
@@ -21,50 +20,44 @@ from hyperspy_stereo.lines.editing import (
     with_joined_lines,
 )
 from hyperspy_stereo.lines.line_set import drawn_along
-from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels
+from hyperspy_stereo.plotting.network_scene import for_both_eyes
 from hyperspy_stereo.plotting.overlay import views_of
-from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png
-from hyperspy_stereo.plotting.renderers.upright import upright
-from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.cell_output import in_red
 from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
-from hyperspy_stereo.widgets.editing.editor_canvas import EditorCanvas
-from hyperspy_stereo.widgets.editing.tools import Tool, make_tool_buttons
+from hyperspy_stereo.widgets.editing.tools import Tool
 from hyperspy_stereo.widgets.editor import Editor
+from hyperspy_stereo.widgets.inspector.inspector import TOOLS as SCAN_TOOLS
+from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.view_stack import ViewStack
 
-BUTTON_PX = 84
-SCENE_SIZE_PX = (340, 400)
 TOOLS = {
-    "delete": Tool("Click a false line.", 1),
-    "clear": Tool("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
-    "draw": Tool(
-        "Click where a line begins and where it ends: it follows what the image shows.", 2
-    ),
-    "join": Tool("Click the two ends that belong together.", 2),
     "cut": Tool("Click where a line is to be split.", 1),
+    "join": Tool("Click two ends that belong together.", 2),
+    "draw": SCAN_TOOLS["draw"],
+    "delete": SCAN_TOOLS["delete"],
+    "clear": Tool("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
     "boundary": Tool("Click a line that is a boundary, a stacking fault or a step.", 1),
 }
 
 
 class LineEditor(Editor):
-    """Corrects lines by clicks on a view, or by the same calls in a script.
+    """The inspector of a stereo pair: it corrects lines by clicks, or by the same calls.
 
-    Made by ``maps.edit()`` or ``lines.edit(pair)``. Positions are x, y in px of the left view.
-    The mouse wheel zooms, and dragging pans.
+    Made by ``maps.edit()``, ``lines.edit(pair)`` or ``lines.inspect(pair)``. Positions are x, y in
+    px of the left view. Each correction numbers the lines anew.
 
     Attributes
     ----------
     lines : DislocationNetwork
         As corrected so far.
-    widget : ipywidgets.VBox
-        The left view with its tools, and the lines in 3D.
+    selected : int or None
+        The index of the line that all panes show.
 
     Examples
     --------
@@ -89,11 +82,7 @@ class LineEditor(Editor):
         super().__init__(saved.start, maker)
         self._pair, self._views = pair, views
         self._shown_view = 0
-        self._canvas = EditorCanvas(views.images, lines.pixel_size, lines.units)
-        self.figure = self._canvas.figure
-        if file is not None:
-            self._take_up(file, saved)
-        self._refresh()
+        self._begin(file, saved)
 
     # Corrections -----------------------------------------------------------------------------
 
@@ -146,11 +135,8 @@ class LineEditor(Editor):
         self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, **details: Any
     ) -> LineEditor:
         lines.provenance = self.lines.provenance
+        self.selected = min(find_new_lines(self.lines, lines), default=None)
         return super()._changed(tool, lines, *positions, **details)
-
-    def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
-        change = lines.total_length / (self.lines.total_length or np.inf) - 1
-        return f"{edit.tool.capitalize()}: {change:+.0%} in length."
 
     # Results ---------------------------------------------------------------------------------
 
@@ -184,58 +170,37 @@ class LineEditor(Editor):
 
     # Notebook --------------------------------------------------------------------------------
 
-    def _build_widgets(self) -> Any:
-        hints = {name: tool.hint for name, tool in TOOLS.items()}
-        self._tool = make_tool_buttons(hints, self._choose_tool, BUTTON_PX)
-        self._status = widgets.HTML(TOOLS["delete"].hint)
-        other = widgets.ToggleButton(description="Right view", layout={"width": "96px"})
-        other.observe(lambda change: self._show_view(int(change["new"])), "value")
-        buttons = [*self._history_buttons(BUTTON_PX), other, *self._zoom_buttons(BUTTON_PX)]
-        self._in_scene = self.lines
-        self._view = self.lines.plot(size=SCENE_SIZE_PX, show=False)
-        key = widgets.Image(value=bar_png(self._view.scene, SCENE_SIZE_PX[1]), format="png")
-        scene = widgets.HBox([self._view.figure, key], layout={"margin": "0 0 0 8px"})
-        # On a narrow page the 3D view wraps to the next row.
-        wrapping = {"flex_flow": "row wrap"}
-        pictures = widgets.HBox([self._canvas.live(self._click_once), scene], layout=wrapping)
-        tools = widgets.HBox([self._tool, *buttons], layout=wrapping)
-        return widgets.VBox([tools, pictures, self._status])
+    @property
+    def _evidence(self) -> ImageEvidence[None]:
+        return ImageEvidence(self._views.images[self._shown_view], np.zeros(2), None)
 
-    def _show_view(self, view: int) -> None:
-        self._shown_view, self._clicks = view, []
-        self._canvas.show_view(view)
-        self._refresh()
-
-    def _click(self, position: tuple[float, float]) -> None:
-        if self._shown_view:
-            self._status.value = in_red("Corrections are made in the left view: switch back to it.")
-            return
-        self._add_click(self._tool.value, np.round(position))
-
-    def _refresh(self) -> None:
-        """Redraw the lines and the pending clicks; in 3D too, if the lines have changed."""
+    def _project(self, points: np.ndarray) -> np.ndarray:
+        """Return x and y (n, 2) of points (n, 3) in px of the shown view."""
         incidence = self._views.incidence[self._shown_view]
-        size, geometry = self.lines.pixel_size, self.lines.view_geometry
-        boundaries = [geometry.project(line / size, incidence) for line in self.boundaries]
-        if self._edits and self._edits[-1].tool == "clear" and not self._shown_view:
-            boundaries.append(band_corners(*self._edits[-1].positions))
-        self._canvas.show(self.lines.reproject(incidence), boundaries, self._clicks)
-        if len(self._clicks) == 2:  # only a band takes a third
-            self._canvas.outline_at = partial(band_corners, *self._clicks)
-        if self._widget is None or self._in_scene is self.lines:
-            return
-        self._in_scene, shown = self.lines, self._view.scene
-        same_style = {"radius": shown.lines.radius, "depth_limits": shown.scalar.limits}
-        scene = upright(network_scene(self.lines, planes=False, **same_style), geometry)
-        assert scene.lines is not None  # the scene of a network has them
-        self._view._show_lines(scene.lines)
-        self._update_copies_later()
+        return self.lines.view_geometry.project(points / self.lines.pixel_size, incidence)
 
-    def _picture(self) -> bytes:
-        """Return the whole left view with the lines, whatever part of it is on the screen."""
-        canvas = EditorCanvas(self._views.images, self.lines.pixel_size, self.lines.units)
-        canvas.show(self.lines.reproject(self._views.incidence[0]), [], [])
-        return png_of(canvas.figure, compress_level=3)
+    def _in_this_scan(self, lines: DislocationNetwork) -> DislocationNetwork:
+        size = lines.pixel_size
+        points = np.column_stack([size * self._project(lines.points), lines.points[:, 2]])
+        seen = DislocationNetwork(points, lines.line_index, units=lines.units, pixel_size=size)
+        set_labels(seen, labels_of(lines), lines)
+        return seen
+
+    def _list_excluded_paths(self) -> list[np.ndarray]:
+        """Return the boundaries, and a band that was just cleared, in px of the shown view."""
+        paths = [self._project(line) for line in self.boundaries]
+        if self._edits and self._edits[-1].tool == "clear" and not self._shown_view:
+            paths.append(band_corners(*self._edits[-1].positions))
+        return paths
+
+    def _use_tool(self, name: str, clicks: list[np.ndarray]) -> None:
+        pixels = [np.round(click[:2] / self.lines.pixel_size, 1) for click in clicks]
+        super()._use_tool(name, pixels)
+
+    def _show_undone(self, edit: Edit) -> None:
+        undone_lines = self._undone[-1][1]
+        self.selected = min(find_new_lines(undone_lines, self.lines), default=None)
+        self._refresh()
 
 
 def line_editor(

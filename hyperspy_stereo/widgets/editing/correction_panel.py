@@ -230,10 +230,13 @@ class CorrectionPanel(LastingPanel):
         self._clicks += [] if is_closing else [position]
         if is_closing or len(self._clicks) == tool.n_positions:
             positions, self._clicks = self._clicks, []
-            self._try(getattr(self, name), *positions)
+            self._use_tool(name, positions)
         else:
             self._show_clicks()
             self._status.value = f"Point {len(self._clicks)} is set. {tool.hint}"
+
+    def _use_tool(self, name: str, clicks: list[Any]) -> None:
+        self._try(getattr(self, name), *clicks)
 
     def _click_once(self, position: tuple[float, float]) -> None:
         """Pass a click on, unless it is the second of a double click that has made a correction."""
@@ -310,12 +313,6 @@ class CorrectionPanel(LastingPanel):
         return [
             make_button("Undo", self._press_undo, width, icon="undo", tooltip=KEYS),
             make_button("Redo", lambda: self._try(self.redo), width, icon="redo", tooltip=KEYS),
-        ]
-
-    def _zoom_buttons(self, width: int) -> list[widgets.Button]:
-        return [
-            make_button("Zoom in", lambda: self._canvas.zoom(2.0), width),
-            make_button("Zoom out", lambda: self._canvas.zoom(0.5), width),
         ]
 
     def show(self) -> None:

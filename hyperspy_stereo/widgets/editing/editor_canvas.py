@@ -1,4 +1,4 @@
-"""The image of the line editor: zoom, pan, and the line under the mouse."""
+"""The image of an editor, which zooms and pans."""
 
 from __future__ import annotations
 
@@ -6,16 +6,12 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy as np
-from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.image.grey_levels import stretch
-from hyperspy_stereo.lines.editing import REACH
-from hyperspy_stereo.plotting.overlay import scale_bar, show_image
-from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure
+from hyperspy_stereo.plotting.overlay import scale_bar
+from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.widgets.canvas import MouseCanvas
 
-WIDTH_INCH = 5.2
 PX_PER_INCH = 100  # of the page, whatever the screen makes of them
 GAINED, LOST = OKABE_ITO["sky"], "#FF1F3D"  # the lines that a mark has just changed
 ZOOM_STEP = 1.4
@@ -108,59 +104,3 @@ class ZoomCanvas(MouseCanvas):
 
     def _hover(self, position: np.ndarray) -> None:
         """Respond to the mouse at a position, while no button is pressed."""
-
-
-class EditorCanvas(ZoomCanvas):
-    """Shows one of two `images` with lines on it, and marks the line under the mouse."""
-
-    def __init__(
-        self, images: np.ndarray, pixel_size: float, units: str, inches: float = WIDTH_INCH
-    ) -> None:
-        self._images = images
-        height, width = images.shape[1:]
-        figure = new_figure(inches, float(np.clip(inches * height / width, 1.5, 6.5)))
-        ax = show_image(figure.add_axes((0, 0, 1, 1)), images[0])
-        super().__init__(ax, scale_bar(ax, (height, width), pixel_size, units), pixel_size, units)
-        self.ax.set_autoscale_on(False)
-        style: dict[str, Any] = {"capstyle": "round", "alpha": 0.9, "lw": 1.4}
-        self._lines = LineCollection([], color=OKABE_ITO["orange"], **style)
-        self._boundaries = LineCollection([], color=OKABE_ITO["sky"], **style)
-        for collection in (self._lines, self._boundaries):
-            self.ax.add_collection(collection, autolim=False)
-        (self.highlight,) = self.ax.plot(
-            [], [], "o-", color=OKABE_ITO["yellow"], lw=2.4, mec="black"
-        )
-        (self._marks,) = self.ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
-        self._paths: list[np.ndarray] = []
-        self._hovered: int | None = None
-        #: Gives the outline (n, 2) that a click at a position would complete.
-        self.outline_at: Callable[[np.ndarray], np.ndarray] | None = None
-
-    def show(self, lines: list[np.ndarray], boundaries: list[np.ndarray], clicks: list) -> None:
-        """Draw lines and boundaries (n, 2), and the clicks that wait for another."""
-        self._paths, self._hovered, self.outline_at = lines, None, None
-        self._lines.set_segments(lines)
-        self._boundaries.set_segments(boundaries)
-        self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
-        self.highlight.set_data([], [])
-        self._redraw()
-
-    def show_view(self, view: int) -> None:
-        """Show the left (0) or the right (1) image, at the same zoom."""
-        image = self._images[view]
-        self.ax.images[0].set_data(np.where(np.isfinite(image), stretch(image), 1.0))
-
-    def _hover(self, position: np.ndarray) -> None:
-        if self.outline_at is not None:
-            self.highlight.set(data=tuple(self.outline_at(position).T), markevery=None)
-            self._redraw()
-            return
-        distances = [np.hypot(*(path - position).T).min() for path in self._paths]
-        nearest = int(np.argmin(distances)) if min(distances, default=np.inf) <= REACH else None
-        if nearest != self._hovered:
-            self._hovered = nearest
-            path = np.zeros((0, 2)) if nearest is None else self._paths[nearest]
-            self.highlight.set(
-                data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None
-            )
-            self._redraw()

@@ -23,9 +23,13 @@ class ImageControls:
     A plain image has neither depths nor rows, so that their sliders are left out.
     """
 
-    def __init__(self, pane: ImagePane, evidence: Evidence | ImageEvidence, units: str) -> None:
+    def __init__(
+        self, pane: ImagePane, evidence: Evidence | ImageEvidence[Any], units: str
+    ) -> None:
         self._pane, self._evidence, self._latest = pane, evidence, Latest()
-        depths = np.linspace(evidence.cores.depths[0], evidence.cores.depths[-1], N_DEPTH_STEPS)
+        depths = np.zeros(0)
+        if evidence.cores is not None:
+            depths = np.linspace(evidence.cores.depths[0], evidence.cores.depths[-1], N_DEPTH_STEPS)
         self._depths = [None, *depths.tolist()]
         self.depth = widgets.SelectionSlider(
             options=["each line", *(f"{depth:.3g} {units}" for depth in depths)],

@@ -10,18 +10,21 @@ from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import RendererAgg
 from matplotlib.collections import LineCollection
+from matplotlib.lines import Line2D
 
 from hyperspy_stereo.image.grey_levels import stretch
+from hyperspy_stereo.lines.editing import REACH
 from hyperspy_stereo.lines.record.labels import list_named_lines, titles_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
-from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES
-from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
+from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_image
+from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.editor_canvas import LOST, EditorCanvas
+from hyperspy_stereo.widgets.editing.editor_canvas import LOST, ZoomCanvas
 
 WIDTH_PX = 352  # and the greatest height, on a laptop
+MIN_HEIGHT_INCH = 1.5
 ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 RING_SIZE_PT = 13.0
@@ -30,26 +33,37 @@ CLOSE_UP_PX = 200  # of the image, across a view in which a line can be judged
 DOTTED = (0, (0.1, 2.2))
 
 
-class ImagePane(EditorCanvas):
+class ImagePane(ZoomCanvas):
     """An image with its lines; positions are in its pixels, of which the first is at `corner`."""
 
     def __init__(self, image: np.ndarray, lines: DislocationNetwork, corner: np.ndarray) -> None:
-        inches = WIDTH_PX / 100 * min(image.shape[1] / image.shape[0], 1)
-        super().__init__(image[None], lines.view_geometry.scan_step, lines.units, inches)
+        height, width = image.shape
+        inches = WIDTH_PX / 100 * min(width / height, 1)
+        figure = new_figure(inches, max(inches * height / width, MIN_HEIGHT_INCH))
+        ax = show_image(figure.add_axes((0, 0, 1, 1)), image)
+        calibration = lines.view_geometry.scan_step, lines.units
+        super().__init__(ax, scale_bar(ax, (height, width), *calibration), *calibration)
+        ax.set_autoscale_on(False)
         self._whole = move_image(self.ax, corner)
         is_coarse = max(image.shape) <= MAX_BICUBIC_PX
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
+        self._lines = LineCollection([], color=OKABE_ITO["orange"], capstyle="round", alpha=0.9)
+        (self.highlight,) = ax.plot([], [], "o-", color=OKABE_ITO["yellow"], lw=2.4, mec="black")
+        (self._marks,) = ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
         (self._rings,) = self.ax.plot([], [], "o", mfc="none", mec=OKABE_ITO["sky"])
         (self.guide,) = self.ax.plot([], [], "--", color=OKABE_ITO["green"], lw=1.6)
         self._set_aside = LineCollection([], color=OKABE_ITO["sky"], lw=1.6)
-        self.ax.add_collection(self._set_aside, autolim=False)
         self._lost = LineCollection([], color=LOST, lw=1.8)
         self._outlines = LineCollection([], color="white", lw=1, linestyles="--")
-        for collection in (self._lost, self._outlines):
+        for collection in (self._lines, self._set_aside, self._lost, self._outlines):
             self.ax.add_collection(collection, autolim=False)
         self._network = lines
+        self._paths: list[np.ndarray] = []
+        self._hovered: int | None = None
+        #: Gives the outline (n, 2) that a click at a position would complete.
+        self.outline_at: Callable[[np.ndarray], np.ndarray] | None = None
         self._side_px = WIDTH_PX
         self._is_dotted = np.zeros(0, bool)
         self._notes = _Layer(self._annotate)
@@ -88,11 +102,32 @@ class ImagePane(EditorCanvas):
         if titles_of(lines) != titles_of(self._network):
             self._notes.forget()
         self._network = lines
-        if has_same_points and len(self._paths) == lines.n_lines:
-            self._redraw()
-        else:
+        if not has_same_points or len(self._paths) != lines.n_lines:
             self._notes.forget()
-            self.show(lines.split_by_line(lines.points_in_scan[:, :2]), [], [])
+            self._paths = lines.split_by_line(lines.points_in_scan[:, :2])
+            self._lines.set_segments(self._paths)
+            self._highlight_line(None)
+        self._redraw()
+
+    def _hover(self, position: np.ndarray) -> None:
+        if self.outline_at is not None:
+            self.highlight.set(data=tuple(self.outline_at(position).T), markevery=None)
+            self._redraw()
+            return
+        distances = [np.hypot(*(path - position).T).min() for path in self._paths]
+        nearest = int(np.argmin(distances)) if min(distances, default=np.inf) <= REACH else None
+        if nearest != self._hovered:
+            self._highlight_line(nearest)
+            self._redraw()
+
+    def _highlight_line(self, number: int | None) -> None:
+        self._hovered = number
+        self._put_on_line(self.highlight, number)
+
+    def _put_on_line(self, curve: Line2D, number: int | None) -> None:
+        """Lay a curve along the line of an index, with markers at its ends."""
+        path = np.zeros((0, 2)) if number is None else self._paths[number]
+        curve.set(data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None)
 
     def _annotate(self) -> list[Artist]:
         """Return g, and numbers for the longest lines in view; a few lines also get arrows."""
@@ -116,15 +151,17 @@ class ImagePane(EditorCanvas):
 
     def mark(self, number: int | None, clicks: list[np.ndarray]) -> None:
         """Mark the selected line, and the clicks that wait for another."""
-        path = np.zeros((0, 2)) if number is None else self._paths[number]
-        self._selected.set(data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None)
+        if self.outline_at is not None:
+            self.outline_at = None
+            self._highlight_line(None)
+        self._put_on_line(self._selected, number)
         self._selected.set_linestyle(":" if number is not None and self._is_dotted[number] else "-")
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
         self.guide.set_data([], [])
         self._redraw()
 
     def show_set_aside(self, paths: list[np.ndarray]) -> None:
-        """Show the paths (n, 2) of lines that can be brought back."""
+        """Show the paths (n, 2) of lines that do not count, such as those that can be restored."""
         if paths or len(self._set_aside.get_segments()):
             self._set_aside.set_segments(paths)
             self._redraw()
@@ -178,7 +215,8 @@ class ImagePane(EditorCanvas):
 
     def set_lines_visible(self, is_visible: bool) -> None:
         """Show the lines, or the bare image."""
-        for artist in (self._lines, self._selected, self._rings, self._notes, self.highlight):
+        marks = self._selected, self._rings, self._notes, self.highlight
+        for artist in (self._lines, self._set_aside, *marks):
             artist.set_visible(is_visible)
         self._redraw()
 

@@ -6,10 +6,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 import numpy as np
-from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.engines.joint_fit.result import chosen_vectors
@@ -29,10 +28,6 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import DOUBTED, Verdict
-from hyperspy_stereo.plotting.annotated.colouring import line_scale
-from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
-from hyperspy_stereo.plotting.annotated.lines import plot_overlay
-from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.runtime.arguments import number_array
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
@@ -50,9 +45,6 @@ from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFil
 from hyperspy_stereo.widgets.editing.tools import Tool
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import origin
-from hyperspy_stereo.widgets.inspector.image_pane import move_image
-from hyperspy_stereo.widgets.inspector.panel import Panel
-from hyperspy_stereo.widgets.inspector.section import draw_section
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 from hyperspy_stereo.widgets.inspector.wording import describe_edit
 
@@ -107,8 +99,6 @@ class Inspector(Editor):
     """
 
     _tools = TOOLS
-    _can_sort = False  # whether it has marks, names and questions
-    _why_not_refined = ""  # if no lines can be refined on these recordings
 
     def __init__(
         self,
@@ -162,16 +152,6 @@ class Inspector(Editor):
         origin.check_same_scan(traced, bright_field, self._evidence.cores)
         self._begin(file, saved)
 
-    def _begin(self, file: EditFile | None, saved: Corrections) -> None:
-        """Select the longest line, and repeat the corrections of a file."""
-        start = saved.start
-        self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
-        self._panel: Panel | None = None
-        self._in_copies = start
-        self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
-        if file is not None:
-            self._take_up(file, saved)
-
     @property
     def _evidence(self) -> Evidence | ImageEvidence:
         return self._open_scans[self._scan_index].evidence
@@ -180,26 +160,8 @@ class Inspector(Editor):
     def _other_scan(self) -> OtherScan | None:
         return self._open_scans[self._scan_index].other
 
-    @property
-    def _seen(self) -> DislocationNetwork:
-        """The lines in the frame of the inspected scan, which may be a later one of a series."""
-        if self._last_seen is None or self._last_seen[0] is not self.lines:
-            self._last_seen = self.lines, self._in_this_scan(self.lines)
-        return self._last_seen[1]
-
     def _in_this_scan(self, lines: DislocationNetwork) -> DislocationNetwork:
         return lines if self._other_scan is None else self._other_scan.seen(lines)
-
-    def select(self, line: int | None) -> Inspector:
-        """Show the line of an index in all panes; None shows none."""
-        if line is not None and line not in range(self.lines.n_lines):
-            raise ValueError(
-                f"There are {self.lines.n_lines} lines, numbered from 0; {line!r} was given."
-            )
-        with self._in_use:
-            self.selected = None if line is None else int(line)
-            self._refresh()
-        return self
 
     def cut(self, at: ArrayLike) -> Inspector:
         """Split the line at a position; its longer part keeps the number."""
@@ -393,63 +355,12 @@ class Inspector(Editor):
     def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
         return describe_edit(edit, self.lines, lines, self.selected)
 
-    def _build_widgets(self) -> Any:
-        self._panel = Panel(self)
-        self._status = self._panel.status
-        return self._panel.widget
-
-    def _click(self, position: tuple[float, float]) -> None:
-        assert self._panel is not None
-        self._panel._clicked_image(position)
-
-    def _show_clicks(self) -> None:
-        assert self._panel is not None
-        self._panel.show_clicks()
-
-    def _toggle_overlay(self) -> None:
-        assert self._panel is not None
-        self._panel.controls.has_lines.value ^= True
-
     def _show_undone(self, edit: Edit) -> None:
         """Select the line that the edit was made on, so that its question is asked again."""
         if edit.positions and edit.scan == self._scan_index:
             with suppress(ValueError):  # a drawn line or a polygon has left none
                 self.selected, _ = point_at(self._seen, np.array(edit.positions[0]))
         self._refresh()
-
-    def _refresh(self) -> None:
-        if self.selected is not None and self.selected >= self.lines.n_lines:
-            self.selected = None
-        if self._panel is not None:
-            self._panel.refresh()
-        if self.lines is not self._in_copies:  # a new picture would delay the next selection
-            self._in_copies = self.lines
-            self._update_copies_later()
-
-    @plain_style
-    def _picture(self) -> bytes:
-        """Return the whole image with the lines, beside the section along the selected one."""
-        figure = new_figure(9.0, 4.2, dpi=90, layout="constrained")
-        image, section = figure.subplots(1, 2)
-        lines, traces = self._seen, corrections.traces_of(self._seen)
-        colour = OKABE_ITO["orange"]
-        is_crowded = lines.n_lines > MAX_NUMBERED_LINES
-        annotated = lines.keep(np.zeros(len(lines.points), bool)) if is_crowded else lines
-        plot_overlay(annotated, image, colour, True, self._evidence.image(None, None))
-        if is_crowded:  # hundreds of labels and arrows would delay the next click by seconds
-            paths = lines.split_by_line(lines.points_in_scan[:, :2])
-            image.add_collection(LineCollection(paths, color=colour, lw=line_scale(lines.n_lines)))
-        move_image(image, self._evidence.corner)
-        if self.selected is None or not has_depths(self.lines):
-            section.set_axis_off()
-        else:
-            path = traces[self.selected].points[:, :2] / lines.view_geometry.scan_step
-            image.plot(*path.T, color=SELECTED, lw=2)
-            draw_section(
-                section, self._evidence.cores, lines, self.selected, self.lines.series is None
-            )
-            section.set_box_aspect(0.65)
-        return png_of(figure, compress_level=3)
 
 
 def checked_position(position: ArrayLike) -> np.ndarray:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from html import escape
 from itertools import compress
 from time import monotonic
@@ -14,6 +15,7 @@ from matplotlib import colormaps
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.engines.light_field.by_hand.picking import RADIUS_PX
+from hyperspy_stereo.lines.editing import band_corners
 from hyperspy_stereo.lines.record.labels import labels_of, titles_of
 from hyperspy_stereo.lines.series.chosen_area import list_outlines
 from hyperspy_stereo.lines.series.depthless import has_depths, lacks_depth
@@ -56,16 +58,18 @@ from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
+    from hyperspy_stereo.widgets.editor import Editor
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
+    from hyperspy_stereo.widgets.line_editor import LineEditor
 
-CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete", "restore")
-FREE_TOOLS = ("draw", "restore", "accept", "confirm_fault")  # whose clicks are on no counted line
+CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete", "restore", "clear", "boundary")
+FREE_TOOLS = ("draw", "restore", "accept", "confirm_fault", "clear")  # that click on no line
 TOOLS_PX = 490  # width of the buttons of up to eight tools
 REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers vector."
-SELECT_HINT = (
-    "Click a line in the image, the table or 3D. In the section, drag it to another depth."
-)
+SELECT_HINT = "Click a line in the image, the table or 3D."
+SECTION_HINT = " In the section, drag it to another depth."
+RIGHT_VIEW_HINT = "Check that the lines fit this view too. Correct them in the left view."
 SERIES_HINT = (
     " Click a crop below to overrule its visibility. A line is dotted where it is not seen."
 )
@@ -80,6 +84,8 @@ SORTING_ROW_PX = 16  # that the second row of tools of a series takes from the s
 SCENE_WIDTH_PX, LIST_WIDTH_PX, LIST_HEIGHT_PX = 244, 224, 250
 MAX_IMAGE_PX = 1100  # a larger image is slow to follow the mouse
 AROUND_IMAGE_PX = 340  # height of all rows above and below it
+# A pair has no section: its scene stands above its list, and its image is larger.
+PAIR_COLUMN_PX, PAIR_SCENE_HEIGHT_PX, PAIR_FACTS_HEIGHT_PX, AROUND_PAIR_PX = 330, 300, 20, 170
 SCENE_TOOLS_PX = 26  # height of the icons above the scene
 CLICK_RADIUS_PX = 8.0  # on the screen, within which a click means a line at any zoom
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
@@ -98,7 +104,7 @@ class _ScanPanes(NamedTuple):
 
     image: ImagePane
     controls: ImageControls
-    section: SectionPane
+    section: SectionPane | None
     left: list[Any]
     right: list[Any]
 
@@ -106,7 +112,7 @@ class _ScanPanes(NamedTuple):
 class Panel:
     """The panes and the controls of an inspector."""
 
-    def __init__(self, inspector: Inspector) -> None:
+    def __init__(self, inspector: Editor) -> None:
         self._inspector = inspector
         self._shown: DislocationNetwork | None = None
         self._in_scene: DislocationNetwork | None = None
@@ -117,37 +123,46 @@ class Panel:
         self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
         self._panes_by_scan: dict[int, _ScanPanes] = {}
         self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
-        is_series = inspector.lines.series is not None
+        self._is_pair = inspector._evidence.cores is None
+        is_series = inspector.lines.series is not None and not self._is_pair
         list_height = LIST_HEIGHT_PX - is_series * VECTOR_HEIGHT_PX
         self._has_depths = has_depths(inspector.lines)
         list_size = LIST_WIDTH_PX, list_height
-        if not self._has_depths:  # the list takes the room of the section and of the scene
+        select_hint = SELECT_HINT + SECTION_HINT
+        if self._is_pair:
+            list_size = PAIR_COLUMN_PX, IMAGE_PX - PAIR_SCENE_HEIGHT_PX
+            select_hint = SELECT_HINT
+        elif not self._has_depths:  # the list takes the room of the section and of the scene
             list_size = LIST_WIDTH_PX + SCENE_WIDTH_PX, list_height + round(100 * SECTION_INCH[1])
+            select_hint = "Click a line in the image or the table."
         self.table = LineList(list_size, inspector.select)
-        select_hint = SELECT_HINT if self._has_depths else "Click a line in the image or the table."
         self._hints = {"select": select_hint + is_series * SERIES_HINT}
         status_height = STATUS_HEIGHT_PX - inspector._can_sort * SORTING_ROW_PX
         self.status = _text(self._hints["select"], status_height)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
-        self._facts = _text("", PROOF_HEIGHT_PX)
+        facts_height = PAIR_FACTS_HEIGHT_PX if self._is_pair else PROOF_HEIGHT_PX
+        self._facts = _text("", facts_height)
 
         self._section_box = _fixed([], *np.rint(100 * np.array(SECTION_INCH)).astype(int))
         self._left = left = widgets.VBox(layout=rigid(IMAGE_PX))
         right = widgets.VBox([self.table.widget])
-        if self._has_depths:
-            scene = self._build_scene(list_height)
+        if self._is_pair:
+            scene = self._build_scene(PAIR_COLUMN_PX, PAIR_SCENE_HEIGHT_PX)
+            right.children = [scene, self.table.widget]
+        elif self._has_depths:
+            scene = self._build_scene(SCENE_WIDTH_PX, list_height)
             right.children = [self._section_box, widgets.HBox([scene, self.table.widget])]
         right.layout.margin = "0 0 4px 8px"
         right.layout.flex = "0 0 auto"
         # On a narrow page the panes scroll: below each other they would be higher than a screen.
         self._lines_pane = widgets.HBox([left, right], layout={"overflow": "auto hidden"})
-        self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
+        self._below = _fixed([], WIDTH_PX, facts_height)
         self.series_bar = None
         self.sorting_bar: SortingBar | None = None
         self.question_pane: question_pane.QuestionPane | None = None
         if is_series:
             callbacks = self._switch, self._go_to, self._set_vector, self._overrule
-            self.series_bar = SeriesBar(inspector, *callbacks)
+            self.series_bar = SeriesBar(cast("Inspector", inspector), *callbacks)
             self.series_bar.difference.observe(lambda _: self._show_difference(), "value")
             right.children += (self.series_bar.vector,)
             self._below = self.series_bar.evidence
@@ -163,31 +178,42 @@ class Panel:
         self.widget = widgets.VBox(rows)
         self.refresh()
 
-    def _build_scene(self, height: int) -> widgets.Box:
+    def _build_scene(self, width: int, height: int) -> widgets.Box:
         inspector = self._inspector
-        size = SCENE_WIDTH_PX, height - SCENE_TOOLS_PX
+        size = width, height - SCENE_TOOLS_PX
         view = plot_network(inspector.lines, size=size, show=False, numbers=self._has_numbers)
         self.view = cast(Any, view)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
-        return _fixed([self.view.figure], SCENE_WIDTH_PX, height)
+        return _fixed([self.view.figure], width, height)
 
     def _tool_bar(self) -> widgets.HBox:
         inspector = self._inspector
-        self._hints |= {name: inspector._tools[name].hint for name in CLICK_TOOLS}
+        self._hints |= {
+            name: tool.hint for name, tool in inspector._tools.items() if name in CLICK_TOOLS
+        }
         if not list_set_aside(inspector._start):
-            del self._hints["restore"]
+            self._hints.pop("restore", None)
         if len(inspector._scan_indices) > 1 and self._has_depths:
             self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
         width = min(TOOLS_PX // len(self._hints) - 4, 66)
         self.tool = make_tool_buttons(self._hints, self._chosen, width)
+        controls = [self.tool, *inspector._history_buttons(78)]
+        if self._is_pair:
+            controls.append(widgets.ToggleButton(description="Right view", layout=rigid(96)))
+            controls[-1].observe(self._switch_view, "value")
+        else:
+            controls += self._build_refining()
+        return widgets.HBox(controls, layout={"flex_flow": "row wrap"})
+
+    def _build_refining(self) -> list[Any]:
+        inspector = self._inspector
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
         why_not = NOT_BY_CONTRAST if is_by_parallax(inspector.lines) else inspector._why_not_refined
         refine.disabled = bool(why_not)
         refine.tooltip = why_not or inspector._tools["refine"].hint
         refine.on_click(self._refine)
         self.progress = widgets.FloatProgress(max=1, layout=rigid(80) | {"visibility": "hidden"})
-        controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
-        return widgets.HBox(controls, layout={"flex_flow": "row wrap"})
+        return [refine, self.progress]
 
     def _build_sorting(self) -> widgets.HBox:
         inspector = cast("SeriesInspector", self._inspector)
@@ -202,7 +228,9 @@ class Panel:
 
     @property
     def _chosen_tool(self) -> str:
-        """The tool that is pressed in either row."""
+        """The tool that is pressed in either row; in the right view of a pair, a click selects."""
+        if self.tool.disabled:
+            return "select"
         return self.tool.value or (self.sorting_bar and self.sorting_bar.tool.value) or "select"
 
     # Questions -------------------------------------------------------------------------------
@@ -267,7 +295,7 @@ class Panel:
         self._show_set_aside()
         self.table.mark(number)
         self.image.mark(number, [])
-        if self._has_depths and (not keeps_section or previous is not self._panes):
+        if self.section and self._has_depths and (not keeps_section or previous is not self._panes):
             self.section.show(lines, number, number is not None and self._has_jump[number])
         if self._has_depths:
             self._show_tubes(number)
@@ -282,15 +310,17 @@ class Panel:
         if index not in self._panes_by_scan:
             image = ImagePane(evidence.image(None, None), lines, evidence.corner)
             controls = ImageControls(image, evidence, lines.units)
-            section = SectionPane(evidence.cores, self._step)
             left = [
                 _fixed([image.live(self._inspector._click_once)], IMAGE_PX, IMAGE_PX),
                 *controls.rows,
             ]
             left += [] if self.series_bar is None else [self.series_bar.leads]
-            # A canvas stays in the page when it is replaced, unless its own box goes with it.
-            right = [widgets.Box([section.live(self._clicked, self._dragged)])]
-            right[0].layout.overflow = "clip"
+            section, right = None, []
+            if evidence.cores is not None:
+                section = SectionPane(evidence.cores, self._step)
+                # A canvas stays in the page when it is replaced, unless its own box goes with it.
+                canvas = section.live(self._clicked, self._dragged)
+                right = [widgets.Box([canvas], layout={"overflow": "clip"})]
             for widget in (*left, *right):
                 prepare_for_mouse(widget)
             self._panes_by_scan[index] = _ScanPanes(image, controls, section, left, right)
@@ -303,6 +333,8 @@ class Panel:
         """Make the image as large as the window allows, and the list as much longer."""
         width, height = self.room.size
         side = min(width - (WIDTH_PX - IMAGE_PX), height - AROUND_IMAGE_PX)
+        if self._is_pair:
+            side = min(width - PAIR_COLUMN_PX - 12, height - AROUND_PAIR_PX)
         side = int(np.clip(side, IMAGE_PX, MAX_IMAGE_PX))
         box = self._left.children[0]
         box.layout.width = box.layout.height = self._left.layout.width = f"{side}px"
@@ -313,13 +345,13 @@ class Panel:
         network, scan = self._inspector.lines, self._inspector._scan_index
         self._shown, self._traces = lines, traces_of(lines)
         open_points = [node.points[0] for node in find_open_nodes(network)]
-        if network.series is None:
-            cores = self._inspector._evidence.cores
-            self._has_jump = [len(depth_jumps(cores, trace)) > 0 for trace in self._traces]
+        self._has_jump = [False] * lines.n_lines
+        if network.series is None or self._is_pair:
+            if (cores := self._inspector._evidence.cores) is not None:
+                self._has_jump = [len(depth_jumps(cores, trace)) > 0 for trace in self._traces]
             g_dot_b = None if lines.match is None else lines.match.g_dot_b
             is_unseen = np.zeros(lines.n_lines, bool)
         else:  # one scan cannot overrule the depths that all have given
-            self._has_jump = [False] * lines.n_lines
             g_dot_b = network.series.g_dot_b[:, scan]
             is_unseen = np.isin(line_verdicts(network)[:, scan], EXTINCT)
         self.image.show_lines(lines, is_unseen, open_points)
@@ -329,10 +361,12 @@ class Panel:
     def _show_set_aside(self) -> None:
         """Show what the chosen tool can bring back or confirm, and what was sorted out."""
         inspector, tool = self._inspector, self._chosen_tool
-        restorable = inspector._restorable if tool in ("restore", "accept") else []
-        paths = [trace.points[:, :2] / self._step for _, trace in restorable]
         index, corner = inspector._scan_index, inspector._evidence.corner
-        if tool == "confirm_fault":
+        paths = cast("LineEditor", inspector)._list_excluded_paths() if self._is_pair else []
+        if tool in ("restore", "accept"):
+            restorable = cast("Inspector", inspector)._restorable
+            paths = [trace.points[:, :2] / self._step for _, trace in restorable]
+        elif tool == "confirm_fault":
             paths = [outline + corner for _, outline in list_fault_outlines(inspector.lines, index)]
         self.image.show_set_aside(paths)
 
@@ -349,7 +383,10 @@ class Panel:
 
     def show_clicks(self) -> None:
         """Show the clicks that wait for a further one."""
-        self.image.mark(self._inspector.selected, [each[:2] / self._step for each in self._clicks])
+        pixels = [each[:2] / self._step for each in self._clicks]
+        self.image.mark(self._inspector.selected, pixels)
+        if self._chosen_tool == "clear" and len(pixels) == 2:
+            self.image.outline_at = partial(band_corners, *pixels)
         self._show_set_aside()
 
     def _show_difference(self) -> None:
@@ -392,8 +429,9 @@ class Panel:
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:
         """Show the contrast of a line that was fitted, and else what is known of it."""
         if number is None or not _has_proof(lines, number):
-            hint = "" if self._inspector._why_not_refined else REFINE_HINT
-            self._facts.value = "" if number is None else f"{_facts_of(lines, number)} {hint}"
+            hint = "" if self._is_pair or self._inspector._why_not_refined else REFINE_HINT
+            network = self._inspector.lines
+            self._facts.value = "" if number is None else f"{_facts_of(network, number)} {hint}"
             self._below.children = [self._facts]
             return
         figure = new_figure(WIDTH_PX / 100, PROOF_HEIGHT_PX / 100)
@@ -425,6 +463,14 @@ class Panel:
                 self.image.show_guide(ends / self._step)
                 self.status.value = "Now click the same point here. It is on the dashed green line."
 
+    def _switch_view(self, change: dict[str, Any]) -> None:
+        inspector, is_right = cast("LineEditor", self._inspector), change["new"]
+        inspector._shown_view, inspector._last_seen = int(is_right), None
+        self.tool.disabled = is_right
+        self.refresh()
+        self.image.show_image(inspector._evidence.intensity)
+        self.status.value = RIGHT_VIEW_HINT if is_right else self._hints[self._chosen_tool]
+
     def _go_to(self, point: int, text: str) -> None:
         """Select the line of a point, and show it in a recording that contains that point."""
         series = series_of(self._inspector.lines, "inspect")
@@ -438,11 +484,12 @@ class Panel:
         self.status.value = escape(text)
 
     def _set_vector(self, label: str) -> None:
-        if (number := self._inspector.selected) is not None:
-            self._inspector._try(self._inspector.set_vector, self._middle_of(number), label)
+        inspector = cast("Inspector", self._inspector)
+        if (number := inspector.selected) is not None:
+            inspector._try(inspector.set_vector, self._middle_of(number), label)
 
     def _overrule(self, index: int) -> None:
-        inspector = self._inspector
+        inspector = cast("Inspector", self._inspector)
         if (number := inspector.selected) is None:
             return
         measured = Verdict(measured_verdicts(inspector.lines)[number, index])
@@ -463,7 +510,7 @@ class Panel:
         self._show_progress("Preparing the fit", 0.0)
         try:
             with watched_by(self._show_progress):
-                self._inspector._try(self._inspector.refine, False)
+                self._inspector._try(cast("Inspector", self._inspector).refine, False)
         finally:
             button.disabled, self.progress.layout.visibility = False, "hidden"
             self._refined_at = monotonic()
@@ -473,7 +520,7 @@ class Panel:
 
     def _clicked_image(self, pixel: tuple[float, float]) -> None:
         position, tool = self._step * np.array(pixel), self._chosen_tool
-        is_on_line = tool in ("select", "cut", "delete", "join", "reject", "set_name")
+        is_on_line = tool in ("select", "cut", "delete", "join", "reject", "set_name", "boundary")
         if is_on_line or (tool == "extend" and not self._clicks):
             position = self._snap_to_line(position)
         if tool == "select":
@@ -545,7 +592,8 @@ class Panel:
             self.image.mark(inspector.selected, [position[:2] / self._step])
 
     def _dragged(self, start: np.ndarray, goal: np.ndarray) -> None:
-        self._inspector._try(self._inspector.drag, round_position(start), round_position(goal))
+        inspector = cast("Inspector", self._inspector)
+        inspector._try(inspector.drag, round_position(start), round_position(goal))
 
 
 def _fixed(children: list[Any], width: int, height: int) -> widgets.Box:

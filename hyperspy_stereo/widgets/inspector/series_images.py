@@ -30,7 +30,7 @@ MAX_CORNER_ERROR_PX = 0.5  # between two fits of the same part of an image
 
 
 @dataclass(frozen=True, eq=False)
-class ImageEvidence:
+class ImageEvidence[Cores = ScanCores]:
     """Stands for the `Evidence` of a scan; an image has neither rows nor a focus to choose.
 
     Attributes
@@ -39,13 +39,13 @@ class ImageEvidence:
         The image as it was fitted.
     corner : (2,) ndarray
         x and y of its first pixel from the origin of the positions, in its own px.
-    cores : ScanCores
-        The volume that all images give under this one.
+    cores : ScanCores or None
+        The volume that all images give under this one; a stereo pair has none.
     """
 
     intensity: np.ndarray
     corner: np.ndarray
-    cores: ScanCores
+    cores: Cores
     row_incidence: ClassVar[Sequence[float]] = ()
 
     def image(self, depth: float | None, row: int | None) -> np.ndarray:

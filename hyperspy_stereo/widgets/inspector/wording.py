@@ -41,6 +41,8 @@ PAST_TENSE = {
     "delete": "Deleted",
     "restore": "Brought back",
     "drag": "Moved",
+    "clear": "Cleared the band",
+    "boundary": "Marked a boundary",
 }
 
 
@@ -77,12 +79,18 @@ def describe_edit(
     return f"Restored the measured visibility of {line} in {recording}.{followers}"
 
 
-def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
-    """Return how many lines a mark or a polygon has taken or brought, and the new density."""
+def describe_count(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
+    """Return how many lines an edit has taken or brought, and how it has changed their length."""
+    verb = (SORTING_VERBS | PAST_TENSE)[edit.tool]
     n_changed = abs(after.n_lines - before.n_lines)
     change = after.total_length / (before.total_length or np.inf) - 1
-    text = f"{SORTING_VERBS[edit.tool]}: {n_changed} line{'' if n_changed == 1 else 's'} "
-    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+.0%} in length."
+    text = f"{verb}: {n_changed} line{'' if n_changed == 1 else 's'} "
+    direction = "more" if after.n_lines > before.n_lines else "fewer"
+    return f"{text}{direction}, {change:+.0%} in length."
+
+
+def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
+    text = describe_count(edit, before, after)
     if np.isfinite(density := after.density):
         text += f" Density: {format_with_error(density, after.density_error, after.density_units)}."
     return text

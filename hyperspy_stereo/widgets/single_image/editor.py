@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -217,7 +218,8 @@ class MicrographEditor(CorrectionPanel):
         self._tool.layout.margin = "0"
         checked = make_button("Checked", lambda: self._try(self.confirm), BUTTON_WIDTH_PX)
         buttons = [*self._history_buttons(BUTTON_WIDTH_PX), checked]
-        buttons += self._zoom_buttons(BUTTON_WIDTH_PX)
+        for label, factor in (("Zoom in", 2.0), ("Zoom out", 0.5)):
+            buttons.append(make_button(label, partial(self._canvas.zoom, factor), BUTTON_WIDTH_PX))
         self._figures, self._status = widgets.HTML(), widgets.HTML(TOOLS["reject"].hint)
         keys = (f'<span style="color:{c};white-space:nowrap">{k}</span>' for k, c in LEGEND.items())
         wrapping = {"flex_flow": "row wrap"}
