@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 from headless_chromium import difference, first_coloured, settled, wait_for
+from inspector_page import LAPTOP, NOTEBOOK, WHOLE, choose_tool
 from served_lab import CELL, printed, run
 
 START = """
@@ -27,11 +28,12 @@ editor
 # Middles of the lines that are on the screen, as fractions of the canvas.
 PLACES = """
 middles = np.array([line[35] for line in lines.reproject(lines.incidence[0])])
-at = editor._canvas.ax.transData.transform(middles) / editor.figure.bbox.size * (1, -1) + (0, 1)
+ax = editor._panel.image.ax
+at = ax.transData.transform(middles) / ax.figure.bbox.size * (1, -1) + (0, 1)
 print(json.dumps(at[((at > 0.05) & (at < 0.95)).all(axis=1)].tolist()))
 """
 STATE = """
-lit = len(editor._canvas.highlight.get_xdata())
+lit = len(editor._panel.image.highlight.get_xdata())
 print(json.dumps([editor.lines.n_lines, len(editor.history), lit]))
 """
 CELLS = [START, PLACES, STATE]
@@ -42,11 +44,14 @@ STATUS = "[...document.querySelectorAll('.widget-html-content')]"
 
 
 def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser, pictures):
-    page = browser.page()
+    page = browser.page(LAPTOP)
     lab.open(page, CELLS, "editor.ipynb")
     run(page, 0, 180)
     page.until(f"{CANVAS}?.getBoundingClientRect().width > 300 && {SCENE}")
     first_coloured(page, page.box(SCENE))
+    page.until(f"{CANVAS}.getBoundingClientRect().width > 480")
+    assert page.box(WHOLE)[3] < page.ask(f"{NOTEBOOK}.clientHeight")
+    choose_tool(page, "Delete")
     x, y, width, height = page.box(SCENE)
     page.drag((x + 0.6 * width, y + 0.5 * height), (x + 0.5 * width, y + 0.45 * height))
     before = settled(page, page.box(SCENE))

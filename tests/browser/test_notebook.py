@@ -260,8 +260,8 @@ def test_lines_are_deleted_and_drawn_with_the_mouse(page, pictures):
             page.click(tuple(box[:2] + np.array(point) * box[2:]))
         page.until(f"{STATUS}.some(e => e.textContent.includes({status!r}))")
 
-    use("Delete", [middle], f"{count - 1} lines. Delete:")
-    use("Draw", ends, f"{count} lines. Draw:")
+    use("Delete", [middle], f"{count - 1} lines. Deleted:")
+    use("Draw", ends, f"{count} lines. Drew:")
     settled(page, page.box(canvas))
     page.picture(None, pictures / "editor.png")
     _, history, _ = printed(page, EDITED)

@@ -70,7 +70,9 @@ def test_cut_join_clear_boundary_and_undo(pair):
     assert made.lines.rejected.equals(out)
     assert made.clear((80, 60), (120, 60), (100, 119)).lines.n_lines == 1
     assert made.boundary((41, 30)).lines.n_lines == 0
-    assert [len(drawn.get_segments()) for drawn in made.figure.axes[0].collections] == [0, 1]
+    _ = made.widget
+    image = made._panel.image
+    assert [len(drawn.get_segments()) for drawn in (image._lines, image._set_aside)] == [0, 1]
     maps = made.maps
     assert isinstance(maps, DislocationMap)
     assert maps.mask().sum() == 0
@@ -92,16 +94,51 @@ def test_the_code_names_the_variables_of_the_notebook(pair, monkeypatch):
     assert pair.gui().code.splitlines()[0] == "pair = views"
 
 
+def test_both_views_show_the_lines_and_only_the_left_one_corrects(pair):
+    made = editor(pair, 2).lines.rescale(pixel_size="2 nm").inspect(pair)
+    *_, right_view = made.widget.children[1].children
+    panel = made._panel
+    assert list(panel._hints) == ["select", "cut", "join", "draw", "delete", "clear", "boundary"]
+    panel.tool.value = "delete"
+    for view in (0, 1):
+        right_view.value = bool(view)
+        np.testing.assert_allclose(panel.image._paths, made.lines.reproject(pair.incidence[view]))
+        darkest = panel.image.ax.images[0].get_array()[:, :70].mean(axis=0).argmin()
+        assert darkest == round(panel.image._paths[0][0, 0])
+    panel._clicked_image((95, 60))
+    assert (made.selected, panel.table.rows.value, made.history) == (1, 1, [])
+    right_view.value = False
+    panel._clicked_image((45, 60))
+    assert made.history == ["editor.delete((45, 60))"]
+    assert "1 lines. Deleted: 1 line fewer, -50% in length." in panel.status.value
+    assert made.undo().selected == 0
+
+
+@pytest.mark.parametrize("n_lines", [0, 1])
+def test_a_line_is_drawn_by_clicks_where_none_is_left(pair, n_lines):
+    made = editor(pair, n_lines)
+    _ = made.widget
+    if n_lines:
+        made.delete((41, 60))
+    assert made._picture()
+    made._panel.tool.value = "draw"
+    made._panel._clicked_image((96, 12))
+    made._panel._clicked_image((96, 108))
+    assert made.selected == 0 and len(made._panel.table.rows.options) == 1
+    assert made._picture()
+
+
 @pytest.mark.slow
 def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
     made = stereo_pair().detect_dislocations().edit()
-    tools, undo, *_ = made.widget.children[0].children
-    canvas, count = made.figure.canvas, made.lines.n_lines
+    tools, undo, *_ = made.widget.children[1].children
+    image, view = made._panel.image, made._panel.view
+    canvas, count = image.figure.canvas, made.lines.n_lines
 
     def use(tool, *positions):
         """Choose a tool and click; return the change in the number of lines."""
         tools.value = tool
-        for x, y in made.figure.axes[0].transData.transform(positions):
+        for x, y in image.ax.transData.transform(positions):
             for name in ("button_press_event", "button_release_event"):
                 canvas.callbacks.process(name, MouseEvent(name, canvas, x, y, button=1))
         return made.lines.n_lines - count
@@ -114,12 +151,12 @@ def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
         return line[[len(line) // 2, 0, -1]]
 
     middle, *ends = longest()
-    figure = made._view.figure
+    figure = view.figure
     figure.camera.position = (1.0, 2.0, 3.0)
     n_vertices = len(figure.meshes[0].x)
     assert use("delete", middle) == -1
     # The 3D view changes in place, and stays as the user has rotated it.
-    assert made._view.figure is figure and figure.camera.position == (1.0, 2.0, 3.0)
+    assert view.figure is figure and figure.camera.position == (1.0, 2.0, 3.0)
     assert len(figure.meshes[0].x) < n_vertices
     assert use("draw", *ends) == 0
     # It follows the same line of the image.

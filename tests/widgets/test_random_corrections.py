@@ -7,6 +7,7 @@ import pytest
 from pandas.testing import assert_frame_equal
 
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.widgets import Inspector
 from hyperspy_stereo.widgets.questions.question import round_position
 from tests.multiview.drawn_result import drawn_result
 
@@ -32,7 +33,7 @@ def subject(request):
 
 def list_positions(editor):
     lines = editor.lines
-    if hasattr(editor, "select"):
+    if isinstance(editor, Inspector):
         return lines.view_geometry.upright(lines.points)[:, :2]
     return np.vstack(lines.reproject(lines.incidence[0]))
 

@@ -86,7 +86,6 @@ class CorrectionPanel(LastingPanel):
     _status: Any  # the line of text beside the widgets
     _state: Any  # all that a correction changes
     _canvas: Any  # on which the user clicks
-    _tool: Any  # the buttons that choose what a click does
 
     def __init_subclass__(cls) -> None:
         for name in cls._tools.keys() & vars(cls).keys():
@@ -210,11 +209,6 @@ class CorrectionPanel(LastingPanel):
 
     def _toggle_overlay(self) -> None:
         self._canvas.toggle_overlay()
-
-    def _choose_tool(self, _: Any = None) -> None:
-        self._clicks = []
-        self._show_clicks()
-        self._status.value = self._tools[self._tool.value].hint
 
     def _click(self, position: tuple[float, float]) -> None:
         """Use the chosen tool at a position of the image."""

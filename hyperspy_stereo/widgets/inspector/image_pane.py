@@ -106,7 +106,6 @@ class ImagePane(ZoomCanvas):
             self._notes.forget()
             self._paths = lines.split_by_line(lines.points_in_scan[:, :2])
             self._lines.set_segments(self._paths)
-            self._highlight_line(None)
         self._redraw()
 
     def _hover(self, position: np.ndarray) -> None:
@@ -117,12 +116,9 @@ class ImagePane(ZoomCanvas):
         distances = [np.hypot(*(path - position).T).min() for path in self._paths]
         nearest = int(np.argmin(distances)) if min(distances, default=np.inf) <= REACH else None
         if nearest != self._hovered:
-            self._highlight_line(nearest)
+            self._hovered = nearest
+            self._put_on_line(self.highlight, nearest)
             self._redraw()
-
-    def _highlight_line(self, number: int | None) -> None:
-        self._hovered = number
-        self._put_on_line(self.highlight, number)
 
     def _put_on_line(self, curve: Line2D, number: int | None) -> None:
         """Lay a curve along the line of an index, with markers at its ends."""
@@ -151,9 +147,8 @@ class ImagePane(ZoomCanvas):
 
     def mark(self, number: int | None, clicks: list[np.ndarray]) -> None:
         """Mark the selected line, and the clicks that wait for another."""
-        if self.outline_at is not None:
-            self.outline_at = None
-            self._highlight_line(None)
+        self._hovered = self.outline_at = None
+        self._put_on_line(self.highlight, None)
         self._put_on_line(self._selected, number)
         self._selected.set_linestyle(":" if number is not None and self._is_dotted[number] else "-")
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)

@@ -188,9 +188,8 @@ class Panel:
 
     def _tool_bar(self) -> widgets.HBox:
         inspector = self._inspector
-        self._hints |= {
-            name: tool.hint for name, tool in inspector._tools.items() if name in CLICK_TOOLS
-        }
+        names = [name for name in CLICK_TOOLS if name in inspector._tools]
+        self._hints |= {name: inspector._tools[name].hint for name in names}
         if not list_set_aside(inspector._start):
             self._hints.pop("restore", None)
         if len(inspector._scan_indices) > 1 and self._has_depths:

@@ -53,7 +53,7 @@ def describe_edit(
     if edit.tool == "refine":
         return f"Refined{_describe_match(after)}. {_describe_new_vectors(before, after)}"
     if edit.tool in SORTING_VERBS:
-        return _describe_sorting(edit, before, after)
+        return describe_count(edit, before, after)
     if edit.tool == "confirm_fault":
         return "Confirmed the stacking fault, which the summary and the report now name."
     labels = labels_of(after)
@@ -80,17 +80,12 @@ def describe_edit(
 
 
 def describe_count(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
-    """Return how many lines an edit has taken or brought, and how it has changed their length."""
-    verb = (SORTING_VERBS | PAST_TENSE)[edit.tool]
+    """Return how many lines an edit has taken or brought, and the new density."""
     n_changed = abs(after.n_lines - before.n_lines)
     change = after.total_length / (before.total_length or np.inf) - 1
+    verb = (SORTING_VERBS | PAST_TENSE)[edit.tool]
     text = f"{verb}: {n_changed} line{'' if n_changed == 1 else 's'} "
-    direction = "more" if after.n_lines > before.n_lines else "fewer"
-    return f"{text}{direction}, {change:+.0%} in length."
-
-
-def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
-    text = describe_count(edit, before, after)
+    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+.0%} in length."
     if np.isfinite(density := after.density):
         text += f" Density: {format_with_error(density, after.density_error, after.density_units)}."
     return text

@@ -231,6 +231,11 @@ class MicrographEditor(CorrectionPanel):
         room.observe(lambda _: canvas.fit_into(room.size[0] - SIDE_WIDTH_PX - GAPS_PX), "size")
         return widgets.VBox([widgets.HBox([canvas.live(self._click_once), side]), room])
 
+    def _choose_tool(self, _: Any = None) -> None:
+        self._clicks = []
+        self._refresh()
+        self._status.value = TOOLS[self._tool.value].hint
+
     def _click(self, position: tuple[float, float]) -> None:
         tool = self._tool.value
         if TOOLS[tool].n_positions == 1 and tool != "delete_loop":
