@@ -77,7 +77,7 @@ def save(picture: np.ndarray, name: str) -> None:
 
 def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
     """Lines under the tools that correct them."""
-    page = browser.page((1130, 1080) if name == "editor" else (1050, 900))
+    page = browser.page((1050, 900))
     lab.open(page, cells, f"{name}.ipynb")
     for number in range(len(cells)):
         run(page, number, 300)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Self
 
 import numpy as np
@@ -10,6 +11,7 @@ from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.engines.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.engines.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.record.stored_lines import are_same_lines, with_typed_thickness
 from hyperspy_stereo.lines.series.depthless import has_depths
 from hyperspy_stereo.lines.series.names import name_recording
@@ -33,6 +35,7 @@ class Editor(CorrectionPanel):
     """Base of the panels that correct a network, whose `lines` are their state."""
 
     lines: DislocationNetwork
+    _position_unit = 1.0  # of the positions that the tools take, in the unit of the lines
     _can_sort = False  # whether it has marks, names and questions
     _why_not_refined = ""  # if no lines can be refined on these recordings
 
@@ -203,6 +206,14 @@ class Editor(CorrectionPanel):
     def _toggle_overlay(self) -> None:
         assert self._panel is not None
         self._panel.controls.has_lines.value ^= True
+
+    def _show_undone(self, edit: Edit) -> None:
+        """Select the line that the edit was made on, so that its question is asked again."""
+        if edit.positions and edit.scan == self._scan_index:
+            position = self._position_unit * np.array(edit.positions[0])
+            with suppress(ValueError):  # a drawn line or a polygon has left none
+                self.selected, _ = point_at(self._seen, position)
+        self._refresh()
 
     def _refresh(self) -> None:
         if self.selected is not None and self.selected >= self.lines.n_lines:

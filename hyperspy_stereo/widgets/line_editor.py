@@ -26,7 +26,7 @@ from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.runtime.doubt_records import add_doubts
 from hyperspy_stereo.runtime.doubts import watch_doubts
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editing.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editing.tools import Tool
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector.inspector import TOOLS as SCAN_TOOLS
@@ -82,6 +82,7 @@ class LineEditor(Editor):
         super().__init__(saved.start, maker)
         self._pair, self._views = pair, views
         self._shown_view = 0
+        self._position_unit = lines.pixel_size
         self._begin(file, saved)
 
     # Corrections -----------------------------------------------------------------------------
@@ -135,7 +136,7 @@ class LineEditor(Editor):
         self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, **details: Any
     ) -> LineEditor:
         lines.provenance = self.lines.provenance
-        self.selected = min(find_new_lines(self.lines, lines), default=None)
+        self.selected = max(find_new_lines(self.lines, lines), default=None)
         return super()._changed(tool, lines, *positions, **details)
 
     # Results ---------------------------------------------------------------------------------
@@ -194,13 +195,8 @@ class LineEditor(Editor):
         return paths
 
     def _use_tool(self, name: str, clicks: list[np.ndarray]) -> None:
-        pixels = [np.round(click[:2] / self.lines.pixel_size, 1) for click in clicks]
+        pixels = [np.round(click[:2] / self._position_unit, 1) for click in clicks]
         super()._use_tool(name, pixels)
-
-    def _show_undone(self, edit: Edit) -> None:
-        undone_lines = self._undone[-1][1]
-        self.selected = min(find_new_lines(undone_lines, self.lines), default=None)
-        self._refresh()
 
 
 def line_editor(

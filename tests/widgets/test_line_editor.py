@@ -165,6 +165,7 @@ def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
     along = (end - start) / 50
     assert use("cut", middle) == 1
     assert use("join", middle - along, middle + along) == 0
+    assert made.selected == count - 1  # the joined line
     assert use("clear", (2, 128), (253, 128), (128, 253)) == -count
     undo.click()
     undo.click()

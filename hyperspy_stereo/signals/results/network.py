@@ -186,8 +186,7 @@ class DislocationNetwork(LineSet):
     ) -> SeriesInspector:
         """Correct the lines and vectors of ``reconstruct_series`` on all its scans or images.
 
-        Lines from a segmented detector are corrected on the `StereoPair` of its segments; if they
-        were matched, that opens :meth:`edit`.
+        Lines from two tilts or from a segmented detector are corrected on their `StereoPair`.
 
         Parameters
         ----------

@@ -49,6 +49,7 @@ class ImagePane(ZoomCanvas):
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
         self._lines = LineCollection([], color=OKABE_ITO["orange"], capstyle="round", alpha=0.9)
+        ax.add_collection(self._lines, autolim=False)  # first, so that all marks cover them
         (self.highlight,) = ax.plot([], [], "o-", color=OKABE_ITO["yellow"], lw=2.4, mec="black")
         (self._marks,) = ax.plot([], [], "+", color=OKABE_ITO["vermilion"], ms=12, mew=2)
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
@@ -57,7 +58,7 @@ class ImagePane(ZoomCanvas):
         self._set_aside = LineCollection([], color=OKABE_ITO["sky"], lw=1.6)
         self._lost = LineCollection([], color=LOST, lw=1.8)
         self._outlines = LineCollection([], color="white", lw=1, linestyles="--")
-        for collection in (self._lines, self._set_aside, self._lost, self._outlines):
+        for collection in (self._set_aside, self._lost, self._outlines):
             self.ax.add_collection(collection, autolim=False)
         self._network = lines
         self._paths: list[np.ndarray] = []

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, Self
@@ -354,13 +353,6 @@ class Inspector(Editor):
 
     def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
         return describe_edit(edit, self.lines, lines, self.selected)
-
-    def _show_undone(self, edit: Edit) -> None:
-        """Select the line that the edit was made on, so that its question is asked again."""
-        if edit.positions and edit.scan == self._scan_index:
-            with suppress(ValueError):  # a drawn line or a polygon has left none
-                self.selected, _ = point_at(self._seen, np.array(edit.positions[0]))
-        self._refresh()
 
 
 def checked_position(position: ArrayLike) -> np.ndarray:

@@ -80,13 +80,13 @@ def describe_edit(
 
 
 def describe_count(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
-    """Return how many lines an edit has taken or brought, and the new density."""
+    """Return how many lines an edit has taken or brought, and the density of a series."""
     n_changed = abs(after.n_lines - before.n_lines)
     change = after.total_length / (before.total_length or np.inf) - 1
     verb = (SORTING_VERBS | PAST_TENSE)[edit.tool]
     text = f"{verb}: {n_changed} line{'' if n_changed == 1 else 's'} "
-    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+.0%} in length."
-    if np.isfinite(density := after.density):
+    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+z.0%} in length."
+    if after.series is not None and np.isfinite(density := after.density):
         text += f" Density: {format_with_error(density, after.density_error, after.density_units)}."
     return text
 
