@@ -12,7 +12,7 @@ from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX, ImagePane
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 
-N_DEPTHS = 60
+N_DEPTH_STEPS = 60
 ROW_LAYOUT = {"height": "22px", "margin": "0", "flex": "0 0 auto"}
 BUTTON_PX, CHECKBOX_PX = 28, 62
 
@@ -27,11 +27,11 @@ class ImageControls:
         self, pane: ImagePane, evidence: Evidence | ImageEvidence[Any], units: str
     ) -> None:
         self._pane, self._evidence, self._latest = pane, evidence, Latest()
-        cores = evidence.cores
-        depths = [] if cores is None else np.linspace(*cores.depths[[0, -1]], N_DEPTHS).tolist()
-        self._depths = [None, *depths]
+        self._depths: list[float | None] = [None]
+        if (cores := evidence.cores) is not None:
+            self._depths += np.linspace(cores.depths[0], cores.depths[-1], N_DEPTH_STEPS).tolist()
         self.depth = widgets.SelectionSlider(
-            options=["each line", *(f"{depth:.3g} {units}" for depth in depths)],
+            options=["each line", *(f"{depth:.3g} {units}" for depth in self._depths[1:])],
             description="Focus",
             tooltip="The depth that is sharp",
         )
