@@ -41,6 +41,8 @@ PAST_TENSE = {
     "delete": "Deleted",
     "restore": "Brought back",
     "drag": "Moved",
+    "clear": "Cleared the band",
+    "boundary": "Marked a boundary",
 }
 
 
@@ -51,7 +53,7 @@ def describe_edit(
     if edit.tool == "refine":
         return f"Refined{_describe_match(after)}. {_describe_new_vectors(before, after)}"
     if edit.tool in SORTING_VERBS:
-        return _describe_sorting(edit, before, after)
+        return describe_count(edit, before, after)
     if edit.tool == "confirm_fault":
         return "Confirmed the stacking fault, which the summary and the report now name."
     labels = labels_of(after)
@@ -77,13 +79,14 @@ def describe_edit(
     return f"Restored the measured visibility of {line} in {recording}.{followers}"
 
 
-def _describe_sorting(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
-    """Return how many lines a mark or a polygon has taken or brought, and the new density."""
+def describe_count(edit: Edit, before: DislocationNetwork, after: DislocationNetwork) -> str:
+    """Return how many lines an edit has taken or brought, and the density of a series."""
     n_changed = abs(after.n_lines - before.n_lines)
     change = after.total_length / (before.total_length or np.inf) - 1
-    text = f"{SORTING_VERBS[edit.tool]}: {n_changed} line{'' if n_changed == 1 else 's'} "
-    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+.0%} in length."
-    if np.isfinite(density := after.density):
+    verb = (SORTING_VERBS | PAST_TENSE)[edit.tool]
+    text = f"{verb}: {n_changed} line{'' if n_changed == 1 else 's'} "
+    text += f"{'more' if after.n_lines > before.n_lines else 'fewer'}, {change:+z.0%} in length."
+    if after.series is not None and np.isfinite(density := after.density):
         text += f" Density: {format_with_error(density, after.density_error, after.density_units)}."
     return text
 
