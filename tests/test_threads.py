@@ -14,7 +14,7 @@ from hyperspy_stereo.lines import match_views
 from hyperspy_stereo.runtime.threads import in_threads, one_blas_thread, shared_threads
 from hyperspy_stereo.simulation.geometric.scenes import benchmark_scene, erase_pieces
 
-POLICY = "OMP_WAIT_POLICY"
+POLICY, SPINS = "OMP_WAIT_POLICY", "GOMP_SPINCOUNT"
 
 
 def test_results_come_in_order(use_threads):
@@ -65,11 +65,14 @@ def test_the_first_use_leaves_the_users_threads_of_torch_alone():
     assert subprocess.check_output([sys.executable, "-c", code], env=environment).strip() == b"1"
 
 
-@pytest.mark.parametrize(("given", "used"), [({}, b"PASSIVE"), ({POLICY: "ACTIVE"}, b"ACTIVE")])
-def test_waiting_threads_sleep_unless_the_user_has_chosen(given, used):
-    code = f"import os, hyperspy_stereo; print(os.environ['{POLICY}'])"
-    environment = {name: value for name, value in os.environ.items() if name != POLICY} | given
-    assert subprocess.check_output([sys.executable, "-c", code], env=environment).strip() == used
+@pytest.mark.parametrize(
+    ("given", "spins"), [({}, b"10000"), ({SPINS: "5"}, b"5"), ({POLICY: "ACTIVE"}, b"None")]
+)
+def test_waiting_threads_spin_briefly_unless_the_user_has_chosen(given, spins):
+    code = f"import os, hyperspy_stereo; print(os.environ.get('{SPINS}'))"
+    others = {name: value for name, value in os.environ.items() if name not in (POLICY, SPINS)}
+    output = subprocess.check_output([sys.executable, "-c", code], env=others | given)
+    assert output.strip() == spins
 
 
 def test_blas_gets_its_threads_back_from_the_last_of_those_that_overlap():

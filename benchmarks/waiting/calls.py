@@ -58,7 +58,7 @@ def time_process(job: Job, files: Path, checkout: Path, kernels: Path, n_runs: i
             "MPLBACKEND": "agg",
             "PYTHONPATH": str(checkout),
         }
-        del environment["OMP_WAIT_POLICY"]  # set by the import here, and up to each checkout
+        environment.pop("GOMP_SPINCOUNT", None)  # set by the import here; each checkout decides
         cells = json.dumps(list(job.cells.values()))
         command = [sys.executable, "-c", RUNNER, cells, *map(str, folders)]
         start = time.time()
