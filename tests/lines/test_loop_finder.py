@@ -8,6 +8,7 @@ from scipy.spatial.distance import cdist
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.study_images import SIDE_PX, draw_loops, paint_foil, shade_damage
 from hyperspy_stereo.lines.projected.loop_finder import Candidates, choose_loops, find_loops
+from hyperspy_stereo.signals.steps.lines import measuring
 
 OPEN, DASH = (0, 0, 20, 14, 0), (0, 0, 20, 5, 0)
 
@@ -23,6 +24,16 @@ def test_dashes_are_loops_only_among_clear_open_loops():
 def test_a_ring_far_fainter_than_the_others_is_noise():
     contrasts = np.array([10, 12, 9, 5, 1.5])
     assert len(choose_loops(Candidates(np.array([OPEN] * 5), np.full(5, 0.9), contrasts))) == 4
+
+
+def test_an_image_that_is_measured_again_is_searched_once(monkeypatch):
+    searched = []
+    monkeypatch.setattr(measuring, "_last_loops", {})
+    monkeypatch.setattr(measuring, "find_loops", lambda image, *_: searched.append(image) or image)
+    first, second = np.eye(4), 2 * np.eye(4)
+    for image in (first, first.copy(), second):
+        assert np.array_equal(measuring._find_loops_once(image, image > 0, 1.0, True), image)
+    assert len(searched) == 2
 
 
 @pytest.fixture(scope="module")

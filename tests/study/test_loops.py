@@ -20,7 +20,7 @@ VOLUME_M3 = 240e-9 * 200e-9 * 100e-9
 @pytest.fixture
 def editor(monkeypatch):
     """A straight line and a traced loop, in an image whose y falls from an offset."""
-    monkeypatch.setattr(measuring, "find_loops", lambda *_: DETECTED)
+    monkeypatch.setattr(measuring, "_find_loops_once", lambda *_: DETECTED)
     y, x = np.mgrid[:100, :120]
     upright = (x - 60 + 1j * (y - 30)) * np.exp(-1j * np.radians(30))
     mask = np.abs(np.hypot(upright.real / 10, upright.imag / 6) - 1) < 0.18

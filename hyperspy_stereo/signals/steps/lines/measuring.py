@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length
 from hyperspy_stereo.geometry.polyline import measure_lengths
+from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.image.inputs.roi import Grid, describe_roi
 from hyperspy_stereo.lines.detection.area.valid_area import exclude_outside, fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_excluded
@@ -46,6 +47,22 @@ if TYPE_CHECKING:
 
 BY_EYE = ("masks", "edited")  # methods of a map
 
+# By the digest of their inputs, the loops of the last image: it is often measured and then edited.
+_last_loops: dict[str, np.ndarray] = {}
+
+
+def _find_loops_once(
+    image: np.ndarray, is_visible: np.ndarray, line_scale: float, has_dark_lines: bool
+) -> np.ndarray:
+    """Return what `find_loops` does, without running its network again for the last image."""
+    digest = digest_of([image, is_visible, line_scale, has_dark_lines])
+    loops = _last_loops.get(digest)
+    if loops is None:
+        loops = find_loops(image, is_visible, line_scale, has_dark_lines)
+        _last_loops.clear()
+        _last_loops[digest] = loops
+    return loops.copy()
+
 
 class Measurement:
     """One view of a map in memory, whose lines are measured as detected or after corrections.
@@ -78,7 +95,7 @@ class Measurement:
         self.image = 1.0 - self._lines.line if images is None else images[0]
         causes, decisions = self._lines.causes, self._lines.decisions
         self._is_visible = ~is_excluded(causes) | (causes == Cause.OUTSIDE_ROI)
-        loops = find_loops(
+        loops = _find_loops_once(
             fill_missing(self.image), self._is_visible, decisions.scale, decisions.has_dark_lines
         )
         self.start = Corrected.start(Detected(self._lines, self._describe_pieces, loops))
