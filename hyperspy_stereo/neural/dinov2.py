@@ -120,8 +120,11 @@ class Encoder:
             return heads.transpose(1, 2)
 
         normalised = normalise("norm1", tokens)
-        heads = [project_on_heads(name, normalised) for name in ("query", "key", "value")]
-        attended = functional.scaled_dot_product_attention(*heads).transpose(1, 2).flatten(2)
+        query = project_on_heads("query", normalised)
+        key = project_on_heads("key", normalised)
+        value = project_on_heads("value", normalised)
+        attended = functional.scaled_dot_product_attention(query, key, value)
+        attended = attended.transpose(1, 2).flatten(2)
         change = linear("attention.output.dense", attended)
         tokens = tokens + change * self._weights[f"{layer}.layer_scale1.lambda1"]
 

@@ -1,6 +1,7 @@
 """detect_dislocations: the choice of method, lazy views, and what is written down."""
 
 import hashlib
+import re
 
 import dask.array as da
 import hyperspy.api as hs
@@ -162,7 +163,8 @@ def test_a_warning_names_views_and_not_groups(many_views, tiny_detector):
     noise = many_views._deepcopy_with_new_data(np.random.default_rng(0).normal(1, 1, (63, 64, 80)))
     with pytest.warns(UserWarning) as told:
         maps = noise.detect_dislocations(weights=tiny_detector)
-    named = {int(n) for w in told for n in str(w.message).split(":")[0][5:].split(", ")}
+    lists = [re.match(r"In images? ((\d+, )+)", str(w.message))[1] for w in told]
+    named = {int(n) - 1 for each in lists for n in re.findall(r"\d+", each)}  # they count from 1
     groups = np.unique(maps.metadata.Stereo.Detection.seen_from, axis=0, return_index=True)[1]
     assert named <= set(groups.tolist())
 

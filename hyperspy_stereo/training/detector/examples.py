@@ -137,7 +137,7 @@ def examples_of(scene: Scene, weights: str | Path, has_context: bool = False) ->
 
 def draw_batch(windows: Sequence[Window], rng: np.random.Generator) -> Window:
     """Return random crops of some windows, stacked along a first axis."""
-    crops = [_draw_crop(windows[rng.integers(len(windows))], rng) for _ in range(N_CROPS)]
+    crops = [_draw_crop(windows[int(rng.integers(len(windows)))], rng) for _ in range(N_CROPS)]
     return Window(*map(np.stack, zip(*crops, strict=True)))
 
 
