@@ -162,6 +162,14 @@ def test_a_series_of_images_needs_no_pyxem(wheel_python):
 
 
 @pytest.mark.slow
+def test_lines_of_one_image_need_no_lazy_arrays_tables_or_figures(wheel_python):
+    """Their imports would take a third of a first cell."""
+    code = "from hyperspy_stereo import Micrograph, DislocationMap; import json, sys"
+    loaded = _ask(wheel_python, f"{code}; print(json.dumps(list(sys.modules)))")
+    assert not {"dask.array", "pandas", "matplotlib", "pyxem"} & set(loaded)
+
+
+@pytest.mark.slow
 def test_version_is_written_into_files(wheel_python):
     code = """
 import json, importlib.metadata as m, hyperspy_stereo

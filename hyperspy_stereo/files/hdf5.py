@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import dask.array as da
 import h5py
 import numpy as np
 from dask.base import tokenize
+
+if TYPE_CHECKING:
+    import dask.array as da
 
 SUFFIXES = (".h5", ".hdf5")
 
 
 def lazy_array(dataset: h5py.Dataset) -> da.Array:
     """Return an array of numbers (..., H, W) in chunks of whole patterns."""
+    import dask.array as da
     from rsciio.utils.file import memmap_distributed
 
     chunks = ("auto",) * (dataset.ndim - 2) + (-1, -1)

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import pairwise
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import dask
-import dask.array as da
 import numpy as np
 from natsort import natsorted
 from numpy.typing import NDArray
@@ -19,6 +19,9 @@ from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.recording import whole_rows
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import RecordedWarning
+
+if TYPE_CHECKING:
+    import dask.array as da
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
 _STAMPS = 10_000
@@ -575,6 +578,7 @@ def _warn_of_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> N
 
 def _frames(info: MibInfo, rows: ScanRows, chunks: object) -> da.Array:
     """Patterns (rows, columns, H, W) of a scan, upright."""
+    import dask.array as da
     from rsciio.utils.file import memmap_distributed
 
     frame = np.dtype([("header", np.bytes_, info.header_bytes), ("data", info.pixels, info.shape)])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import dask
-import dask.array as da
 import hyperspy.api as hs
 import numpy as np
 from hyperspy.signals import BaseSignal
@@ -14,6 +14,9 @@ from numpy.typing import NDArray
 from tifffile import FILETYPE, PHOTOMETRIC, TiffFile
 
 from hyperspy_stereo.files.paths import whole_file
+
+if TYPE_CHECKING:
+    import dask.array as da
 
 TIFF = {".tif", ".tiff"}
 # Files that are read at once where each pattern has its own.
@@ -121,13 +124,15 @@ def through_palette(data: NDArray, palette: NDArray | None) -> NDArray:
             return data
     elif (np.diff(greys.astype(int)) >= 0).all():
         return data
-    if isinstance(data, da.Array):
-        return data.map_blocks(greys.take, dtype=greys.dtype)
-    return greys[data]
+    if isinstance(data, np.ndarray):
+        return greys[data]
+    return data.map_blocks(greys.take, dtype=greys.dtype)
 
 
 def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array:
     """Images of many files, one each, as a stack (N, H, W) that is read when it is needed."""
+    import dask.array as da
+
     # A file that was copied in part is mostly the smallest; any other is named when it is read.
     smallest = min(paths, key=lambda path: path.stat().st_size)
     with whole_file(smallest, "image"):

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
-import pandas as pd
 from scipy.spatial.distance import pdist
 
 from hyperspy_stereo.geometry.lengths import Length, as_length
@@ -29,6 +28,8 @@ from hyperspy_stereo.runtime.summaries import format_length, format_with_error, 
 from hyperspy_stereo.runtime.units import METRES
 
 if TYPE_CHECKING:
+    import pandas as pd
+
     from hyperspy_stereo.lines.line_set import LineSet
 
 # A loop is small below either diameter; up to the second, the U-Net reads it as a spot.
@@ -90,8 +91,8 @@ class SmallLoops:
     density_without: tuple[float, float]
     max_diameter: float
     units: str
-    table: pd.DataFrame = field(default_factory=pd.DataFrame)
-    classes: pd.DataFrame = field(default_factory=pd.DataFrame)
+    table: pd.DataFrame
+    classes: pd.DataFrame
 
     def __len__(self) -> int:
         return len(self.lines)
@@ -173,6 +174,8 @@ def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:
 
 
 def _tabulate_loops(network: LineSet, lines: np.ndarray, diameters: np.ndarray) -> pd.DataFrame:
+    import pandas as pd
+
     frame, labels, roles = network.crystal_frame, labels_of(network), line_roles(network)
     answers = [Answer()] * network.n_lines
     if network.series is not None and len(lines):
@@ -195,6 +198,8 @@ def _tabulate_loops(network: LineSet, lines: np.ndarray, diameters: np.ndarray) 
 
 
 def _tabulate_classes(network: LineSet, table: pd.DataFrame, is_small: np.ndarray) -> pd.DataFrame:
+    import pandas as pd
+
     names = list_classes(network) if network.series is not None and len(table) else []
     rows = []
     for name in [*names, UNDECIDED]:

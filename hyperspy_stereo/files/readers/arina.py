@@ -7,9 +7,8 @@ import re
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import dask.array as da
 import h5py
 import numpy as np
 
@@ -28,6 +27,9 @@ from hyperspy_stereo.files.recording import (
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.units import METRES, length_name
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    import dask.array as da
 
 MASTER_FILE = "master file of a Dectris camera"
 DATA_FILE_ENDING = re.compile(r"_data_\d{6}$")
@@ -105,9 +107,11 @@ def read_arina(master: Path, given: Shape | None, **options: Any) -> Recording:
     columns = shape[0]
     rows = whole_rows(master.name, n_frames, shape, n_planned, remark)
     if options:
+        from dask.array import from_array
+
         frames = _processed_by_hyperspy(master, n_frames, parts[0].dataset.dtype, options)
         scan = frames[: rows * columns].reshape(rows, columns, *frames.shape[1:])
-        patterns = da.from_array(scan, chunks=("auto", "auto", -1, -1), name=False)
+        patterns = from_array(scan, chunks=("auto", "auto", -1, -1), name=False)
     else:
         patterns = _lazy_scan(parts, columns, rows)
     step_x, step_y = microscope.steps_nm
@@ -206,6 +210,8 @@ def _count_written(dataset: h5py.Dataset) -> int:
 
 def _lazy_scan(parts: list[_Part], columns: int, rows: int) -> da.Array:
     """Return the scan in blocks of frames that follow each other: whole rows, or parts of one."""
+    import dask.array as da
+
     dtype, frame_shape = parts[0].dataset.dtype, parts[0].dataset.shape[-2:]
     per_block = max(BLOCK_BYTES // (math.prod(frame_shape) * dtype.itemsize), 1)
     block = (max(per_block // columns, 1), min(per_block, columns), *frame_shape)

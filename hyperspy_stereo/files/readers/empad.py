@@ -10,7 +10,6 @@ from typing import Any
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-import dask.array as da
 import numpy as np
 
 from hyperspy_stereo.files.paths import whole_file
@@ -127,7 +126,7 @@ def read_empad(
     if timestamp := entries.get("root.timestamp.isoformat"):
         metadata["General.date"], _, metadata["General.time"] = timestamp.partition("T")
     return Recording(
-        da.nan_to_num(patterns) if remove_nans else patterns,
+        np.nan_to_num(patterns) if remove_nans else patterns,
         axes + _detector_axes(root, q_calibration),
         positive_number(root.findtext("iom_measurements/high_voltage")),
         has_given_shape=True,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-import dask.array as da
 import numpy as np
 
 from hyperspy_stereo.files.axes import length_unit
@@ -257,7 +256,9 @@ def _as_signal(
 
     many = details.get("layout") == LAYOUT
     if signal._lazy and isinstance(views, np.ndarray):  # from a disc that is kept in memory
-        views = da.from_array(views, chunks=-1, name=False)
+        from dask.array import from_array
+
+        views = from_array(views, chunks=-1, name=False)
     if isinstance(views, np.ndarray):
         views = clean_and_rectify(views, cleaning, azimuth, many, displacement)
     else:
