@@ -199,6 +199,12 @@ def _describe_depths(network: LineSet) -> str:
 
 
 def describe_caution(network: LineSet) -> str:
+    """Return the sentence that pictures carry if the depths are in doubt; else an empty one."""
+    doubts = _describe_doubts(network)
+    return f"Caution: {doubts}." if doubts else ""
+
+
+def _describe_doubts(network: LineSet) -> str:
     """Return the doubts that void the depths of a network, in one clause; empty if it has none."""
     codes = doubt_codes_of(network)
     doubts = dict.fromkeys(text for code, text in DOUBTS_OF_DEPTHS.items() if code in codes)
@@ -207,7 +213,7 @@ def describe_caution(network: LineSet) -> str:
 
 def _doubt_figures(network: LineSet, has_estimate: bool) -> list[tuple[str, str]]:
     """Return the doubts that void the depths, to stand right below the estimates."""
-    caution = describe_caution(network)
+    caution = _describe_doubts(network)
     consequence = "; the estimates do not allow for that" if has_estimate else ""
     if has_void_depths(network):
         consequence = "; sigma is therefore at least a third of the thickness"

@@ -341,7 +341,6 @@ def network_scene(
         is_numbered_elsewhere = network.refocused_image is not None or network.series is not None
         numbers = is_numbered_elsewhere and network.n_lines <= MAX_NUMBERED_LINES
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
-    caution = describe_caution(network)
     scene = Scene(
         foil=foil,
         lines=replace(tubes, line_labels=tuple(titles), line_numbers=tuple(labels_of(network))),
@@ -352,7 +351,7 @@ def network_scene(
         title=f"{network.n_lines} dislocation lines",
         units=units,
         depth_origin=find_foil_middle(network) or 0.0,
-        caution=f"Caution: {caution}." if caution else "",
+        caution=describe_caution(network),
     )
     scene = with_tomogram(scene, volume, threshold)
     return (scene if boundaries is None else with_planes(scene, boundaries)).coloured_by(colour)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import textwrap
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import wraps
@@ -16,6 +17,7 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
 from matplotlib.layout_engine import ConstrainedLayoutEngine
 from matplotlib.patches import Rectangle
+from matplotlib.patheffects import withStroke
 
 from hyperspy_stereo.files.kinds import PICTURE_MARK
 
@@ -35,6 +37,8 @@ EYES = (OKABE_ITO["vermilion"], OKABE_ITO["sky"])
 KIKUCHI = OKABE_ITO["orange"]
 COLUMN_INCH = 3.35  # width of a column of a journal
 SELECTED = "#C8006E"  # in none of the colour maps
+CAUTION_SIZE_PT, CAUTION_COLOUR = 8, "#a33b00"
+LETTER_WIDTH = 0.65  # of bold labels, as a fraction of their size
 VECTOR_FORMATS = "pdf", "eps", "ps", "svg"
 MAX_LAYOUT_PASSES = 10
 TRUETYPE: Final = 42  # matplotlib's default is Type 3
@@ -104,6 +108,17 @@ def plain_style[**P, T](draw: Callable[P, T]) -> Callable[P, T]:
         return result
 
     return plain
+
+
+def write_caution(ax: Axes, caution: str, alignment: str = "top") -> None:
+    """Write a caution, if there is one, at the upper edge of axes, with a vertical `alignment`."""
+    if not caution:
+        return
+    width_pt = 72 * ax.bbox.width / ax.figure.dpi
+    n_letters = max(int(width_pt / (LETTER_WIDTH * CAUTION_SIZE_PT)), 1)
+    text = ax.text(0.01, 0.99, textwrap.fill(caution, n_letters), transform=ax.transAxes)
+    text.set(color=CAUTION_COLOUR, fontsize=CAUTION_SIZE_PT, va=alignment, zorder=8)
+    text.set_path_effects([withStroke(linewidth=2.5, foreground="white")])
 
 
 def literal(text: object) -> str:

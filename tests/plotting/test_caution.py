@@ -3,9 +3,11 @@
 import io
 
 import numpy as np
+import pytest
 from PIL import Image
 
 from hyperspy_stereo.lines import DislocationNetwork
+from hyperspy_stereo.plotting.annotated import plot_overlay
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.matplotlib_view import add_colour_key
 from hyperspy_stereo.runtime.doubt_records import add_doubts
@@ -33,6 +35,17 @@ def test_a_figure_has_the_caution_only_if_there_is_a_doubt():
 def test_a_saved_page_has_the_caution(tmp_path):
     make_doubtful_line().plot(show=False).save_html(tmp_path / "view.html")
     assert CAUTION in (tmp_path / "view.html").read_text("utf-8")
+
+
+def test_an_overlay_has_the_caution():
+    ax = plot_overlay(make_doubtful_line(), None, "depth", False, image=np.eye(40))
+    assert CAUTION in [text.get_text() for text in ax.texts]
+
+
+def test_k3d_shows_the_caution():
+    pytest.importorskip("k3d")
+    plot = make_doubtful_line().plot(backend="k3d")
+    assert [part.text for part in plot.objects if part.name == "caution"] == [CAUTION]
 
 
 def test_a_screenshot_gets_the_caution():

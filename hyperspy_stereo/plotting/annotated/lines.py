@@ -27,6 +27,7 @@ from hyperspy_stereo.lines.series.record import (
     reflection_labels,
     step_units,
 )
+from hyperspy_stereo.lines.summary import describe_caution
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_legend,
@@ -43,6 +44,7 @@ from hyperspy_stereo.plotting.overlay import (
     show_refocused,
     show_series_image,
 )
+from hyperspy_stereo.plotting.style import write_caution
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -100,6 +102,7 @@ def plot_overlay(
     elif colouring.scale is not None and has_scale:
         ax.figure.colorbar(colouring.scale, ax=ax, shrink=0.85, pad=0.02, **colouring.scale_options)
     draw_legend(ax, colouring.legend)
+    write_caution(ax, describe_caution(network))
 
     if numbers is None:  # tables of vectors refer to the numbers
         numbers = network.burgers is not None or network.n_lines <= MAX_NUMBERED_LINES

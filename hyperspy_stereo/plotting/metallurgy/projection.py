@@ -19,9 +19,10 @@ from hyperspy_stereo.crystal.indices import as_fractions, plane_label, plane_tex
 from hyperspy_stereo.crystallography.metallurgy.glide import frame_with_planes, plane_normal
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
+from hyperspy_stereo.lines.summary import describe_caution
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_legend
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal
+from hyperspy_stereo.plotting.style import COLUMN_INCH, chart_axes, literal, write_caution
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.results.network import DislocationNetwork
@@ -47,6 +48,7 @@ def plot_along(
     ax = chart_axes(ax, COLUMN_INCH, 3.6, "compressed")
     ax.set_axis_off()
     ax.set_title(title, size="medium")
+    write_caution(ax, describe_caution(network))
 
     starts = np.flatnonzero(np.diff(network.line_index) == 0)
     starts = starts[np.argsort(-points[starts, 2])]  # nearer lines cover those behind them

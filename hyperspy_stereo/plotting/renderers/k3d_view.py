@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.plotting.renderers.meshes import ball_mesh, fan, halves, tube_mesh
 from hyperspy_stereo.plotting.scene import Scene, to_y_up
+from hyperspy_stereo.plotting.style import CAUTION_COLOUR
 
 if TYPE_CHECKING:
     import k3d
@@ -105,6 +106,9 @@ def plot_k3d(scene: Scene, size: tuple[int, int] = (640, 480)) -> k3d.plot.Plot:
             size=(0.04 if label.text.isdigit() else 0.07) * foil.size,
             name=label.text,
         )
+    if scene.caution:
+        colour = packed(CAUTION_COLOUR)
+        plot += k3d.text2d(scene.caution, (0.01, 0.01), colour, is_html=True, name="caution")
     target, distance = scene.camera.fit(scene.extent, size[0] / size[1])
     _, up, towards = scene.camera.axes()
     position = target + 1.06 * distance * towards  # the same margin as in the other renderers

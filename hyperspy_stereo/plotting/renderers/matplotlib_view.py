@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import re
-import textwrap
 from functools import partial
 
 import numpy as np
@@ -23,13 +22,18 @@ from skimage.transform import estimate_transform, warp
 from hyperspy_stereo.crystal.indices import vector_text
 from hyperspy_stereo.files.kinds import PICTURE_MARK
 from hyperspy_stereo.plotting.scene import Picture, Scene, from_y_up, pixels_of
-from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png_of
+from hyperspy_stereo.plotting.style import (
+    LETTER_WIDTH,
+    literal,
+    new_figure,
+    plain_style,
+    png_of,
+    write_caution,
+)
 
 MARGIN_FACTOR = 1.06  # on the distance at which a scene would fill its picture
 LEGEND_INCH = 1.35  # width of a list of Burgers vectors at 10 pt
 LABEL_SIZE_PT = 11
-CAUTION_SIZE_PT, CAUTION_COLOUR = 8, "#a33b00"
-LETTER_WIDTH = 0.65  # of bold labels, as a fraction of their size
 
 
 def sweep(points: np.ndarray, line_index: np.ndarray) -> np.ndarray:
@@ -198,18 +202,7 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
         x, y = project(label.position)[:2]
         text = ax.text(x, y, label.text, color=label.colour, fontsize=8)
         text.set(ha="center", va="center", zorder=7, path_effects=halo)
-    write_caution(scene, ax)
-
-
-def write_caution(scene: Scene, ax: Axes, alignment: str = "top") -> None:
-    """Write the caution of a scene at the upper edge of some axes, with a vertical `alignment`."""
-    if not scene.caution:
-        return
-    width_pt = 72 * ax.bbox.width / ax.figure.dpi
-    n_letters = max(int(width_pt / (LETTER_WIDTH * CAUTION_SIZE_PT)), 1)
-    text = ax.text(0.01, 0.99, textwrap.fill(scene.caution, n_letters), transform=ax.transAxes)
-    text.set(color=CAUTION_COLOUR, fontsize=CAUTION_SIZE_PT, va=alignment, zorder=8)
-    text.set_path_effects([withStroke(linewidth=2.5, foreground="white")])
+    write_caution(ax, scene.caution)
 
 
 def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
@@ -309,7 +302,7 @@ def _draw_caution(scene: Scene, size: tuple[int, int], scale: float) -> Image.Im
     figure = new_figure(size[0] / dpi, size[1] / dpi, dpi)
     ax = figure.add_axes((0.0, 0.0, 1.0, 1.0))
     ax.axis("off")
-    write_caution(scene, ax)
+    write_caution(ax, scene.caution)
     figure.savefig(buffer := io.BytesIO(), format="png", dpi=dpi, transparent=True)
     return Image.open(buffer).convert("RGBA")
 

@@ -326,6 +326,9 @@ byId("save").addEventListener("click", () => {
     ctx.font = `${14 * ratio}px ${family}`; ctx.textAlign = "left";
     ctx.fillText(named[i][0], x + 26 * ratio, y);
   });
+  ctx.fillStyle = getComputedStyle(byId("caution")).color;
+  ctx.font = `${14 * ratio}px ${family}`; ctx.textAlign = "left";
+  ctx.fillText(byId("caution").textContent, 14 * ratio, 18 * ratio, out.width - 28 * ratio);
   out.toBlob((blob) => {
     const link = document.createElement("a");
     link.href = URL.createObjectURL(blob); link.download = "network.png"; link.click();

@@ -22,10 +22,9 @@ from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, LineLabels, p
 from hyperspy_stereo.plotting.renderers.matplotlib_view import (
     near_faces,
     warped_picture,
-    write_caution,
 )
 from hyperspy_stereo.plotting.scene import Scene
-from hyperspy_stereo.plotting.style import PaperFigure, literal
+from hyperspy_stereo.plotting.style import PaperFigure, literal, write_caution
 
 CANVAS = (750, 1000)  # rows and columns of the plane into which the scene is projected
 MARGIN = 0.035  # of the canvas's width, for text at the border
@@ -65,7 +64,7 @@ def print_figure(
     margin = MARGIN * CANVAS[1]
     ax.set(xlim=(left - margin, right + margin), ylim=(bottom + margin, top - margin), aspect=1)
     ax.set_axis_off()
-    write_caution(scene, ax, alignment="bottom")  # above the foil, which fills the axes
+    write_caution(ax, scene.caution, "bottom")  # above the foil, which fills the axes
     if scene.scalars:
         _draw_key(scene, ax, line_width, font_size)
     return ax.figure.figure  # type: ignore[return-value]  # of a subfigure, its figure
