@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.engines.joint_fit.result.chosen_vectors import apply_conservation, with_vector
-from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
+from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors, pool_basal_vectors
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.lines.series.open_signs import MIN_PROBABILITY, match_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import DOUBTED, Verdict
@@ -70,6 +70,21 @@ def test_an_extinction_that_leaves_one_vector_gives_it_to_a_long_line_only():
     assert table.burgers.tolist() == 3 * ["±1/2[01-1]"] + [""]
     assert table.probability[0] < 0.7 and table.reason[0] == ""
     assert table.favourite[SHORT] == "±1/2[01-1]" and "too short" in table.reason[SHORT]
+
+
+def test_basal_vectors_that_only_the_strength_of_contrast_parts_are_equally_probable():
+    uvw = np.array([[1, 1, 0], [1, 0, 0], [0, 1, 0], [-1, -1, 0], [1, 1, 1], [1, 0, 1]])
+    classes = np.array(4 * ["<a>"] + 2 * ["<c+a>"])
+    reflections = np.array([[1, 1, 0], [0, 0, 2], [1, 0, 0]])
+    pooled = pool_basal_vectors(np.eye(6), classes, uvw @ reflections.T)
+    expected = np.eye(6)  # an extinction, the sign, or another glide plane parts the others
+    expected[:2, :2] = 0.5
+    np.testing.assert_allclose(pooled, expected)
+
+    reflections[1] = 0, 1, 0
+    np.testing.assert_allclose(
+        pool_basal_vectors(np.eye(6), classes, uvw @ reflections.T), np.eye(6)
+    )
 
 
 def test_a_verdict_that_the_contrast_overturns_is_shown_as_doubted():

@@ -112,6 +112,8 @@ def _weigh_verdicts(network: LineSet, ranking: np.ndarray) -> np.ndarray:
         of_left = np.max(either * is_left, axis=1, keepdims=True)
         of_others = np.max(either * ~is_left, axis=1, keepdims=True)
         is_clear &= of_others < np.maximum(of_left, MIN_OUTRANKING_PROBABILITY)
+        # A hexagonal crystal has too many vectors for one extinction to outweigh the contrast.
+        is_clear &= not network.crystal_frame.hexagonal
         probability = np.where(is_clear, _raise_vector(probability, is_left), probability)
 
     unranked = UNRANKED_PROBABILITY * prior
@@ -167,20 +169,36 @@ def _allow_for_record(network: LineSet, probability: np.ndarray) -> np.ndarray:
     """Return probabilities (L, K) that heed the doubts about the whole record."""
     series, frame, record = series_of(network), network.crystal_frame, SeriesMetadata(network)
     assert frame is not None
+    classes = name_classes(series.candidates, frame)
+    g_dot_b = series.candidates @ series.reflections.T
     if record.are_lines_threading:
         has_g = series.reflections.any(axis=1)
-        g_dot_b = series.reflections[has_g] @ series.candidates.T
-        classes = name_classes(series.candidates, frame)
         verdicts = undoubted_verdicts(network)[:, has_g]
-        probability = pool_classes(probability, classes, verdicts, g_dot_b)
+        probability = pool_classes(probability, classes, verdicts, g_dot_b.T[has_g])
+    if frame.hexagonal and is_by_geometry(network):
+        probability = pool_basal_vectors(probability, classes, g_dot_b)
     if record.is_twin_open:  # only their glide planes part the vectors of equal g·b
-        g_dot_b = series.candidates @ series.reflections.T
         is_alike = np.isclose(g_dot_b[:, None], g_dot_b).all(axis=2)
         probability = probability @ (is_alike / is_alike.sum(axis=0))
     has_none = np.isin(line_roles(network), list(WITHOUT_VECTOR)) | fits_no_candidate(network)
     has_none |= record.are_indices_refuted
     is_possible = ~has_none[:, None] & ~find_hidden_vectors(network)
     return probability * is_possible * measure_credit(record.foreign_fraction)
+
+
+def pool_basal_vectors(
+    probability: np.ndarray, classes: np.ndarray, g_dot_b: np.ndarray
+) -> np.ndarray:
+    """Return probabilities (L, K) that <a> vectors with like signs of `g_dot_b` (K, S) share.
+
+    They share their glide plane, and the strength of their contrast parts them no better than
+    chance.
+    """
+    is_basal = classes == "<a>"
+    signs = np.sign(np.round(g_dot_b))
+    is_alike = (signs[:, None] == signs).all(axis=2) & np.outer(is_basal, is_basal)
+    np.fill_diagonal(is_alike, True)
+    return probability @ (is_alike / is_alike.sum(axis=0))
 
 
 def _normalise(weights: np.ndarray) -> np.ndarray:
