@@ -1,4 +1,4 @@
-"""Tables of the reference that are written from the code when the manual is built.
+"""Tables that are written from the code and the benchmarks when the manual is built.
 
 A page asks for a table by the comment ``<!-- generated: NAME -->``.
 """
@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterable
 from fractions import Fraction
 from math import lcm
+from pathlib import Path
 
 MARKER = re.compile(r"<!-- generated: (.+?) -->")
 
@@ -93,10 +94,21 @@ def write_series_metadata() -> str:
     return "\n".join(["| below `metadata.Stereo.Series` | meaning |", "|---|---|", *rows])
 
 
+def write_benchmark_outputs() -> str:
+    """Return a table of the recorded outputs, whose first lines are their command and commit."""
+    rows = []
+    for path in sorted(Path(__file__).with_name("measured").glob("*.txt")):
+        command, commit = path.read_text("utf-8").splitlines()[:2]
+        command = command.removeprefix("$ python -m benchmarks ").replace("|", r"\|")
+        rows.append(f"| [`{command}`]({path.name}) | `{commit.removeprefix('commit ')}` |")
+    return "\n".join(["| output of | commit |", "|---|---|", *rows])
+
+
 TABLES: dict[str, Callable[[], str]] = {
     "options of the command": write_command_options,
     "preset crystals": write_preset_crystals,
     "metadata of a series": write_series_metadata,
+    "outputs of the benchmarks": write_benchmark_outputs,
 }
 
 

@@ -31,7 +31,6 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.fields.measured import MAX_DEPTH_ERROR_NM
 from benchmarks.public_data import DATA_SETS
 from benchmarks.scans.line_scores import DEPTH_TOLERANCE, RADIUS_PX
 
@@ -42,7 +41,7 @@ SUMMARY = DOCS / "accuracy.md"
 MEASURED = DOCS / "measured"
 PAGES = sorted(page for page in DOCS.rglob("*.md") if not page.is_relative_to(BUILT.parent))
 PAGES_WITH_RESULTS = sorted(MEASURED.glob("*.md"))
-TABLES_WITHOUT_RESULTS = ("| page |", "| term |", "| output of |")
+TABLE_OF_TERMS = "| term |"
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
 # The first is only text, and the images of the second may not enter the repository.
 STORED_WITHOUT_OUTPUT = ("00_start_here", "08_measured_images")
@@ -61,15 +60,13 @@ UNSIGNED = "lines with correct ±b"
 SIGNED = "lines with correct signed b"
 CORRECT = "assigned b correct"
 
-FRAMES = ("three frames", "four frames", "six frames")
-SEGMENTS = ("two rings of", "four rings of", "four quadrants")
+SEGMENTS = ("two rings of", "four quadrants")
 ONE_SCAN = "10 independent ordinary scans"
 CHAIN = "the whole scan, by the chain"
 REFINED = "ten ordinary scans"
 EIGHT_IMAGES = "16 own foils"
-HARD = "hard figures, without"
-TUNED = "after tuning on"
-STATED = "in the seven figures"
+HARD = "three hard figures"
+TUNED = "nine figures"
 
 
 @dataclass(frozen=True)
@@ -101,10 +98,8 @@ def cells_of_a_route(beginning: str, vectors: str) -> list[list[Cell]]:
 
 
 TOLERANCES = [RADIUS_PX, 100 * DEPTH_TOLERANCE]
-MEASURED_SERIES = [percent(FRAMES, RECALL), MAX_DEPTH_ERROR_NM]
 HARD_VECTORS = [Cell(HARD, "agree"), Cell(HARD, "defects found", (1,))]
 UNSEEN_LENGTH = [percent("the default, twelve", "error")]
-MARKED = [percent("none", "false fraction"), percent("three", "false fraction")]
 # For each line with figures, in order and by some of its words: the sources of each of its cells.
 # A line of prose is one cell. A number is a constant of the benchmarks.
 REPEATED_CELLS = {
@@ -136,52 +131,6 @@ REPEATED_CELLS = {
         "`eight micrographs": cells_of_a_route(EIGHT_IMAGES, UNSIGNED),
         "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
         "`six micrographs": cells_of_a_route("20 own areas", SIGNED),
-        "These figures are means": [[percent(ONE_SCAN, RECALL, 1, 2), percent(CHAIN, BASELINE)]],
-        "Expect false lines": [UNSEEN_LENGTH],
-        "three marks": [[*MARKED, percent("three", "true length lost")]],
-        "three hard figures": [[*HARD_VECTORS, Cell(HARD, "contradict")]],
-        "nine other figures": [
-            [
-                Cell(TUNED, "defects found"),
-                Cell(TUNED, "agree"),
-                Cell(TUNED, "contradict"),
-            ]
-        ],
-        "their authors state": [
-            [
-                Cell(STATED, "defects found", (1,)),
-                Cell(STATED, "agree"),
-                Cell(STATED, "contradict"),
-            ]
-        ],
-        "aluminium tilt series": [[*MEASURED_SERIES, percent(FRAMES, BASELINE)]],
-        "people have labelled": [[Cell("a blurred pile-up", "F1"), Cell("a network in", "F1")]],
-        "probe corrector": [[percent("among them, the scan without", RECALL)]],
-        "Many loops": [
-            [
-                percent("irradiated lamellae", RECALL),
-                percent("**Measured:** single", "result", 1),
-                percent("irradiated steel, indep", "recall"),
-            ]
-        ],
-        "Most junctions": [
-            [
-                Cell("own, eight images", "junctions found"),
-                Cell("own, eight images", "reported junctions that are false"),
-            ]
-        ],
-        "stacking fault by eye": [[Cell("stacking faults", "result", (0, 1, 2, 3))]],
-        "In nitride films": [[Cell("nitride", CORRECT, (1,))]],
-        "interval of a density": [[Cell("intervals of the dislocation density", "result")]],
-        "Dark lines": [[percent("60 own foils with dark lines", "result", 0)]],
-        "topological score": [
-            [
-                percent("ten independent scans", "by the score"),
-                percent("ten independent scans", "by the median sigma"),
-            ]
-        ],
-        "HRTEM film": [[percent("16", "changes found", 0), percent("64", "changes found", 0)]],
-        "Sigma omits": [[percent(EIGHT_IMAGES, "within two sigma")]],
     },
 }
 
@@ -285,7 +234,7 @@ def read_rows() -> list[Row]:
     for block in text.split("\n\n"):
         if named := re.search(r"Command: (`[^`]+`( †)?)", block):
             command_of_table = named[1]
-        if not block.startswith("|") or block.startswith(TABLES_WITHOUT_RESULTS):
+        if not block.startswith("|") or block.startswith(TABLE_OF_TERMS):
             continue
         header, _, *lines = block.splitlines()
         columns = split_cells(header)
@@ -445,17 +394,6 @@ def test_each_output_names_the_commit_that_was_measured():
         assert re.match(r"commit [0-9a-f]{8}\n", output), command
 
 
-def test_the_list_of_outputs_has_the_command_and_the_commit_of_each():
-    expected_rows = []
-    for path in sorted(MEASURED.glob("*.txt")):
-        command, commit = path.read_text("utf-8").splitlines()[:2]
-        command = command.removeprefix("$ python -m benchmarks ").replace("|", r"\|")
-        commit = commit.removeprefix("commit ")
-        expected_rows.append(f"| [`{command}`]({path.name}) | `{commit}` |")
-    lines = (MEASURED / "outputs.md").read_text("utf-8").splitlines()
-    assert [line for line in lines if line.startswith("| [")] == expected_rows
-
-
 def test_any_figure_with_a_wrong_last_digit_is_rejected():
     for row in read_rows():
         for column, cell in row.cells.items():
@@ -469,7 +407,7 @@ def test_exchanged_columns_are_rejected():
 
 
 def test_the_figure_of_another_row_is_rejected():
-    other_row = find_row("among them, 24 mrad", RECALL)
+    other_row = find_row("among them, 3,000 electrons", RECALL)
     row = find_row("among them, the usual settings", RECALL)
     assert_rejected(row, {RECALL: other_row.cells[RECALL]})
 

@@ -152,6 +152,7 @@ assert main(["scan", "scan.mib", *options.split()]) == 0
 """
 
 JOBS = {
+    "imports": Job({"importing HyperSpy, pyxem and PyTorch": "import hyperspy.api, pyxem, torch"}),
     "readme-scan": Job({"the README's scan": README_SCAN}),
     "readme-field": Job({"the README's micrographs": README_FIELD}),
     "scan": Job(
