@@ -1,5 +1,6 @@
-# make demo | make check | make test | make slow-tests | make notebook-tests | make lab | make docs |
-# make fresh | make newest | make windows: all but the last three set up .venv first.
+# make demo | make check | make test | make slow-tests | make notebook-tests | make long-tests |
+# make lab | make docs | make fresh | make newest | make windows.
+# All but the last three set up .venv first.
 PYTHON ?= python$(shell cat .python-version)
 VENV := .venv
 PY := $(VENV)/bin/python
@@ -11,6 +12,8 @@ PROCESSES := $(shell n=$$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2); \
 	echo $$((n < 2 ? 2 : n > 6 ? 6 : n)))
 # More threads than cores take twice as long. numba would start its own, and give PyTorch as many.
 ONE_THREAD := OMP_NUM_THREADS=1 NUMBA_NUM_THREADS=1
+QUICK := not slow and not long
+LONG_TUTORIALS := $(wildcard notebooks/06_* notebooks/11_* notebooks/12_*)
 
 # Container images often forbid Python to keep what it compiled, and then each
 # notebook and test process compiles HyperSpy and pyxem again, which takes several seconds.
@@ -31,7 +34,7 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(REFINE),--crystal Ni) $(if $(IMAGES),--images) $(if $(SERIES),--series) \
 	$(if $(FIELD),--field)
 
-.PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh newest windows clean
+.PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests long-tests lab docs lint fresh newest windows clean
 
 setup: $(READY)
 
@@ -64,7 +67,7 @@ endif
 # Before each commit: the first test of every file stands for the others.
 check: style types
 	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --no-loadscope-reorder \
-		--quick -m "not slow" --ignore=tests/browser tests
+		--quick -m "$(QUICK)" --ignore=tests/browser tests
 
 # All tests that are quick, and one whole field; the types are checked side by side with them.
 test: style
@@ -86,7 +89,7 @@ package-tests: $(READY)
 	@# tests/conftest.py sets the order.
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
 		-p no:nbmake --doctest-modules --ignore=tests/browser --ignore=tests/test_documentation.py \
-		--ignore=tests/test_documented_commands.py --ignore=tests/test_solutions.py -m "not slow" \
+		--ignore=tests/test_documented_commands.py --ignore=tests/test_solutions.py -m "$(QUICK)" \
 		tests hyperspy_stereo
 
 # The tests that are marked slow, such as whole jobs and the manual's code; and the manual's pages.
@@ -95,15 +98,21 @@ slow-tests: $(READY)
 
 slow-package-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
-		-p no:nbmake --ignore=tests/browser -m slow tests
+		-p no:nbmake --ignore=tests/browser -m "slow and not long" tests
 
-# The widgets in a browser, the manual's commands, and the tutorials but for 07, which
-# make fresh runs. test_solutions.py runs 02 and 03, with the code of their solutions.
+# The widgets in a browser, the manual's commands, and the quicker tutorials.
+# make fresh runs 07, and test_solutions.py runs 02 and 03, with the code of their solutions.
 notebook-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=5 --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --ignore=tests/browser/test_tutorial.py \
-		--ignore-glob='notebooks/0[237]_*' tests/browser tests/test_documented_commands.py \
-		tests/test_solutions.py notebooks
+		--ignore-glob='notebooks/0[237]_*' $(addprefix --ignore=,$(LONG_TUTORIALS)) -m "not long" \
+		tests/browser tests/test_documented_commands.py tests/test_solutions.py notebooks
+
+# Before a release: whole jobs under further conditions, and the longest tutorials.
+long-tests: $(READY)
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
+		-p no:nbmake -m long tests
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --nbmake --nbmake-timeout=600 $(LONG_TUTORIALS)
 
 lab: $(READY)
 	@# With this PATH, a notebook finds the command hyperspy-stereo. The tutorials link to docs/.

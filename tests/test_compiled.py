@@ -56,7 +56,7 @@ def run_kernel(folder: Path) -> list[int]:
     return [int(number) for number in done.stdout.split()]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     (package / "part").mkdir(parents=True)
@@ -74,7 +74,7 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     assert result(5, OUTER.replace("step(step(x))", "step(step(x)) + 1")) == [11, 0]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_part_of_a_kernel_is_noticed_in_other_folders_and_nothing_else(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     for folder in ("part", "below"):

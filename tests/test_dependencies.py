@@ -110,7 +110,7 @@ def names(requirements: list[str]) -> set[str]:
     return {canonicalize_name(Requirement(r).name) for r in requirements}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_what_is_imported_is_asked_for(project):
     extras = project["optional-dependencies"]
     optional = [each for name in ("cluster", "k3d", "lab") for each in extras[name]]

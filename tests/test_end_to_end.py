@@ -182,7 +182,7 @@ def test_scan_from_a_merlin_file(scan_files, truth, signal, lazy):
     assert views.stereo_angle == pytest.approx(signal.virtual_stereo().stereo_angle, abs=0.02)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("reports_without_figures")
 def test_demo_on_the_user_s_scan(scan_files, truth, tmp_path, capsys):
     arguments = ["--scan", scan_files / "scan.mib", "--vacuum", scan_files / "vacuum.mib"]

@@ -40,7 +40,7 @@ def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
     assert scan.metadata.Stereo.scan_rotation == pytest.approx(truth.scan_rotation, abs=4)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys):
     assert demo.main(["--out", str(tmp_path)]) == 0
     printed = capsys.readouterr()

@@ -195,7 +195,7 @@ SCAN_CHANGES = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @settings(few_examples, max_examples=1)
 @given(
     before=st.lists(st.sampled_from(list(SCAN_CHANGES)), unique=True),
@@ -231,7 +231,7 @@ def test_a_refinement_is_true_after_any_steps(
         assert lines.foil_thickness == pytest.approx(stretch * refined.foil_thickness, rel=0.01)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @few_examples
 @given(
     order=st.lists(st.sampled_from(["align", "save", "lazy", "angle", "crop"]), unique=True),

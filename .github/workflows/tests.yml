@@ -76,11 +76,11 @@ jobs:
       - name: Run the tests
         if: matrix.resolution == 'pinned'
         run: >
-          python -m pytest -n 2 --no-loadscope-reorder -m "not slow" tests
+          python -m pytest -n 2 --no-loadscope-reorder -m "not slow and not long" tests
           --ignore=tests/browser --ignore=tests/test_documented_commands.py
       - name: Run the slow tests
         if: matrix.resolution == 'pinned' && runner.os == 'Linux'
-        run: python -m pytest -n 2 --no-loadscope-reorder -m slow tests --ignore=tests/browser
+        run: python -m pytest -n 2 --no-loadscope-reorder -m "slow or long" tests --ignore=tests/browser
       - name: Run the main jobs, and fail on deprecated calls
         if: matrix.resolution == 'newest'
         working-directory: ${{ runner.temp }}

@@ -1,6 +1,7 @@
 """By mouse, a false join is cut and a junction closed; then a fit, and the notebook reopened."""
 
 import numpy as np
+import pytest
 from headless_chromium import difference, first_coloured, settled, wait_for
 from inspector_page import (
     IMAGE,
@@ -84,6 +85,7 @@ print(json.dumps({
 CELLS = [START, PLACES, STATE]
 
 
+@pytest.mark.long
 def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser, pictures):
     page = browser.page(LAPTOP)
     lab.open(page, CELLS, "inspector.ipynb")

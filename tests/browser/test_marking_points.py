@@ -1,5 +1,6 @@
 """An image that nothing else places is placed by clicks, and stays so after reopening."""
 
+import pytest
 from headless_chromium import settled
 from inspector_page import on_screen, press, wait_for_text
 from served_lab import printed, run
@@ -25,6 +26,7 @@ INSPECTOR = 'network.inspect("figure")'
 CANVAS = "document.querySelector('.jupyter-matplotlib-canvas-div')"
 
 
+@pytest.mark.long
 def test_three_clicked_points_place_an_image(lab, browser, pictures):
     points = [each.tolist() for each in write_rotated_pair(lab.folder / "figure")]
     page = browser.page()

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import numpy as np
+import pytest
 from headless_chromium import settled
 from inspector_page import IMAGE, LAPTOP, NOTEBOOK, on_screen, press, wait_for_text
 from served_lab import printed, run
@@ -79,6 +80,7 @@ def test_a_mark_and_a_polygon_give_a_density_that_outlives_the_kernel(lab, brows
     page.close()
 
 
+@pytest.mark.long
 def test_clicks_remove_and_add_loops(lab, browser, pictures):
     page = open_editor(lab, browser, "loops.ipynb", IRRADIATED, LOOPS)
     before = printed(page, 1)

@@ -72,6 +72,7 @@ def select(page, line):
     return printed(page, CELLS.index(STATE))
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
 def test_a_dragged_line_regains_its_vector_also_in_another_process(lab, browser, pictures):
     table = save_series(lab.folder).contrast_table()

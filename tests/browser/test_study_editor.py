@@ -4,6 +4,7 @@ import time
 from pathlib import Path
 
 import numpy as np
+import pytest
 from headless_chromium import settled
 from inspector_page import IMAGE, LAPTOP, on_screen, press, type_key, wait_for_text
 from served_lab import printed, run
@@ -70,6 +71,7 @@ CHOOSE_FIRST = f"""(list => {{
 CHECKS = "print(json.dumps([study.images().checked.sum().item(), int(study.images().lines.sum())]))"
 
 
+@pytest.mark.long
 def test_no_input_counts_while_an_image_opens(lab, browser, pictures):
     def wait_for_image(place):
         wait_for_text(page, f"Image {place} of 3")

@@ -16,7 +16,7 @@ MAX_CHANGES = {
 STUDIES = list_studies()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("title", STUDIES)
 def test_a_finer_setting_changes_little(title):
     limit = next(limit for start, limit in MAX_CHANGES.items() if title.startswith(start))

@@ -108,7 +108,7 @@ def test_a_frame_without_a_measurement_takes_the_counts_around_it():
     assert histories.atoms.ravel().tolist() == [3, 3, 3, 2, 2, 2]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_clear_film_with_a_blank_first_frame_is_still_a_film():
     film, truth = example_atoms("HRTEM", dose=1000, frames=8, losses=5)
     film.data[0] = 0

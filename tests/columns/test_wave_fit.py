@@ -50,7 +50,7 @@ def test_derivatives_are_those_of_the_image():
         assert np.std(slope - change) < 0.1 * change.std()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_counts_are_right_within_one_and_as_sure_as_stated():
     image, pixel, columns = _ceria()
     seen, steps = projected(crystal("CeO2")), []
@@ -72,7 +72,7 @@ def test_counts_are_right_within_one_and_as_sure_as_stated():
     assert steps == sorted(steps) and steps[-1] == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_tilted_slab_is_not_taken_for_a_thin_one():
     ceria = projected(crystal("CeO2"))
     slab = random_crystallite(ceria, 32.0, 1, slab=True, vacancies=0.0, carbon=0.0)

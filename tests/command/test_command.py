@@ -67,7 +67,7 @@ def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, ca
     assert (folder / "out/one/report.html").stat().st_mtime_ns == written
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.skipif(
     sys.platform == "win32" and "WINEPREFIX" in os.environ,
     reason="dask.distributed waits for the coarse clock of Windows, which Wine does not have",
@@ -145,7 +145,7 @@ def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tm
     assert f"{found.scan_rotation:.1f}° ± " in (tmp_path / "report.html").read_text("utf-8")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("more", [[], ["--flip", "yes"]])
 def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     mean = np.broadcast_to(counts.mean(axis=(0, 1)), (32, 32, *counts.shape[2:]))

@@ -70,7 +70,7 @@ def test_a_field_and_its_patterns_give_a_checked_network_with_vectors(tmp_path_f
     check_demo(folder, printed, load_field_truth(), min_found=0.85, min_signed_lines=35)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_six_images_give_a_checked_network_with_vectors(tmp_path_factory):
     folder, printed = run_demo_once("images", tmp_path_factory)
     assert re.search("validation +passed", printed)
@@ -91,14 +91,14 @@ def true_foil_of_the_series():
     return TrueFoil(truth.lines, truth.thickness, *frame, np.ones(len(burgers), bool), burgers)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_three_scans_give_a_checked_network_with_vectors(tmp_path_factory):
     folder, printed = run_demo_once("series", tmp_path_factory)
     assert re.search("tilt check +passed", printed)
     check_demo(folder, printed, true_foil_of_the_series(), min_found=0.85, min_signed_lines=5)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("example", ["images", "series"])
 def test_it_may_run_again_in_its_folder(example, tmp_path, tmp_path_factory, monkeypatch):
     folder, _ = run_demo_once(example, tmp_path_factory)

@@ -37,7 +37,7 @@ def assert_same_on_cluster(reconstruct, client):
         np.testing.assert_allclose(one.points, other.points, atol=1e-3)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_lazy_series_of_pairs(client):
     left, right = (
         np.stack([image[:128, :128], image[64:192, :128]]) for image in stereo_pair().data
@@ -46,7 +46,7 @@ def test_a_lazy_series_of_pairs(client):
     assert_same_on_cluster(lambda: series.detect_dislocations().reconstruct(), client)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_series_of_scans(client):
     stack = simulate_scan((40, 40), (24, 24), n_lines=3).stack
     series = Diffraction4DStereo(np.stack([stack, stack]))

@@ -100,7 +100,7 @@ def test_threading_lines_give_the_thickness():
     assert "ends of threading lines" in repr(lines) and "× 10⁻" in repr(lines)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_simulated_boundary_becomes_a_plane_in_the_scene():
     lines, boundary = scene(4)
     (plane,) = lines.planes().itertuples()

@@ -14,7 +14,7 @@ def test_a_setting_in_a_wrong_unit_is_refused_by_name(setting):
         simulate_trial("Ni", **setting)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_good_settings_give_the_lines_at_their_distance_from_the_focus():
     scan, truth = simulate_trial(

@@ -28,7 +28,7 @@ def test_texture_is_told_by_its_zones(by_zone, expected):
     assert is_texture(PATH, np.zeros(len(PATH)), zones) is expected
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("angle", [20.0, 60.0])
 def test_lines_that_every_part_of_the_disc_shows_alike_are_not_reported(angle):
     drawn = simulate_scan((44, 44), (32, 32), n_lines=3, band_width=30.0, convergence_angle=angle)

@@ -73,7 +73,7 @@ def test_marks_place_a_tilted_view_that_shares_nothing():
     assert fits_marks(true_marks(3), *placement.cameras[[0, 3]], placement.faces)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:The lines have no Burgers vectors")
 def test_a_line_of_one_image_is_counted_and_on_request_included(tmp_path):
     lone = np.linspace((-60, -88, 0), (40, -84, 0), 30)

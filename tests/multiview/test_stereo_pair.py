@@ -124,7 +124,7 @@ CHANGES = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_presentation_of_a_pair_does_not_change_its_lines(images, maps, lines):
     agreements = {}
     for name, (change, view, undo) in CHANGES.items():
@@ -136,7 +136,7 @@ def test_the_presentation_of_a_pair_does_not_change_its_lines(images, maps, line
     assert np.mean(list(agreements.values())) > 0.88, agreements
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_pair_that_is_sampled_four_times_as_finely_keeps_its_depths(images, maps, lines):
     frames = [oversample(image, 4, seed) for seed, image in enumerate(images)]
     fine = StereoPair.from_images(*frames, ANGLE_DEG).align(AXIS_DEG).detect_dislocations()

@@ -82,7 +82,7 @@ def test_known_lines_give_the_camera_of_their_view_only(views):
     assert not resect(draw_view(draw_arcs(seed=5), CAMERAS[2]), lines, ROTATIONS[2]).is_unique
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("thickness", "slope"), [(60, 0), (30, 0.25), (200, 0)])
 def test_thin_inclined_and_thick_foils_are_placed_and_traced(thickness, slope):
     arcs = draw_arcs(thickness=thickness, slope=slope)
@@ -94,7 +94,7 @@ def test_thin_inclined_and_thick_foils_are_placed_and_traced(thickness, slope):
     assert faces.thickness(np.vstack(lines)) == pytest.approx(thickness, abs=8, rel=0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("n_views", [2, 3, 4, 6])
 def test_a_view_of_another_area_is_not_placed(views, n_views):
     mixed = [draw_view(draw_arcs(seed=5), CAMERAS[0]), *views[1:n_views]]

@@ -70,6 +70,7 @@ def test_repeated_exposures_do_not_confirm_each_other(images):
     assert "undecided: it needs a third tilt" in repr(check_by_prediction(geometry))
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:.*cannot be registered")
 def test_a_wrong_axis_does_not_pass(images):
     geometry = reconstruct_geometry(images, rotations_of(TILTS, axis=50), GROUPS)
@@ -92,6 +93,7 @@ def test_an_image_without_lines_is_named_and_two_images_are_undecided(images):
     assert check_by_prediction(geometry).passed is None
 
 
+@pytest.mark.long
 def test_all_images_of_a_wide_tilt_series_are_placed():
     rotations = rotations_of([(tilt, 0) for tilt in range(-60, 61, 10)])
     cameras = distort(rotations)

@@ -31,7 +31,7 @@ def test_what_cannot_be_classified_is_refused():
         cloud.mixing(np.zeros(40, int))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kinds", [("sphere", "cube"), ("rod", "cube", "triangle")])
 def test_shapes_are_distinguished(kinds):
     rng = np.random.default_rng(0)

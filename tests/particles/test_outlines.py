@@ -59,7 +59,7 @@ def test_touching_particles_are_split():
     assert len(maps.particles) == 8
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["rod", "triangle"])
 def test_each_shape_is_one_particle(kind):
     views, _, truth = painted(kind)

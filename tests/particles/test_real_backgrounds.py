@@ -48,7 +48,7 @@ def depth_errors(cloud, truth, offset=(0, 0)):
     return error - np.median(error), cloud.sigma[found, 2]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:The particles take away")
 @pytest.mark.parametrize("views", [[1, 3], [1, 2, 3], [0, 1, 2, 3, 4]])
 def test_texture_makes_no_beads_and_sigma_holds_the_misfit(views):
@@ -73,7 +73,7 @@ def test_beads_register_a_pair_and_an_inclined_film_does_not_look_rotated(degree
     assert rotation == pytest.approx(-degrees, abs=0.15)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:The particles take away")
 def test_beads_register_a_shifted_series_whose_axis_holds_the_tilts():
     images, truth = beads()
@@ -87,7 +87,7 @@ def test_beads_register_a_shifted_series_whose_axis_holds_the_tilts():
     assert len(error) == 25 and error.std() < 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore:The particles take away")
 def test_a_horizontal_tilt_axis_is_noticed():
     series = StereoPair(beads()[0][1:4].swapaxes(1, 2)).set_incidence(TILTS[1:4], "tilt")

@@ -72,7 +72,7 @@ def test_four_views_reach_the_bound(noise):
     assert (np.abs(error[:, 2]) < 5 * sigma[:, 2]).all()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("incidence", "geometry"),
     [

@@ -8,7 +8,7 @@ from hyperspy_stereo.particles.detection import sam
 from hyperspy_stereo.particles.detection.masks import Mask
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_real_model_outlines_particles_and_drops_those_at_the_edge():
     try:
         sam._load(sam.MODEL)

@@ -110,7 +110,7 @@ def test_binning_is_exact_and_follows_the_descan():
     assert np.array_equal(followed[inner], sums[inner])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_weak_line_in_a_small_disc_is_not_taken_for_the_band():
     from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan

@@ -79,7 +79,7 @@ def test_sign_of_defocus_chooses_between_opposite_angles(scan, fit):
     assert -90 < free.angle <= 90
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("rotation", "flip", "azimuth"), [(130.0, False, 100.0), (-75.0, True, 5.0)]
 )
@@ -134,7 +134,7 @@ def test_evenly_defocused_scans_warn_about_the_sign():
         measure(even)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_dynamical_contrast_that_moves_across_the_kikuchi_line():
     specimen = random_specimen(
         2, "GaN", (130.0, 130.0), 160.0, 8, "line", 300.0, distractors=False, n_boundaries=0

@@ -141,7 +141,7 @@ def test_a_contrast_without_a_model_is_not_refined(foil, changes, words):
         reconstruct_series(foil.images, "Ni", **NOTES | changes, refine=True)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_dark_field_images_give_lines_and_vectors():
     foil = DrawnFoil(is_dark_field=True)
     network = reconstruct_series(foil.images, "Ni", **NOTES, mode="DF-TEM")
@@ -152,7 +152,7 @@ def test_dark_field_images_give_lines_and_vectors():
         network.refine_region(convergence_angle=10)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_images_correct_directions_that_were_counted_anticlockwise(foil):
     axes = -NOTES["holder_axis"], -NOTES["holder_axis"] - 90  # so that the notes fit each other
     mirrored = {"g_azimuth": -NOTES["g_azimuth"], "holder_axis": axes, "zone_axis": None}
@@ -162,7 +162,7 @@ def test_the_images_correct_directions_that_were_counted_anticlockwise(foil):
     foil.check_vectors(network)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_first_image_without_a_g_gives_the_frame(foil):
     network = reconstruct_series(foil.images, "Ni", **NOTES | {"g": [None, *NOTES["g"][1:]]})
     foil.check_lines(network)
@@ -186,7 +186,7 @@ def test_the_command_gives_the_lines_of_two_images_without_any_g(tmp_path, monke
     assert has_warning(network, "no Burgers vectors")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_tilt_series_under_one_reflection_gives_lines():
     tilts = np.linspace(-60, 60, 15)
     foil = tilt_series(tilts)
@@ -197,7 +197,7 @@ def test_a_tilt_series_under_one_reflection_gives_lines():
     assert np.isnan(vectors_up_to_sign(network)).all()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_foreign_image_is_left_out_of_a_field_that_is_too_large_to_refine(foil):
     foreign = DrawnFoil(seed=1).images[0]
     foreign.data = foreign.data.T  # all drawn foils have like lines at like positions
@@ -210,7 +210,7 @@ def test_a_foreign_image_is_left_out_of_a_field_that_is_too_large_to_refine(foil
     foil.check_lines(network, min_found=0.7, frame=1)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_roi_gives_its_own_lines_in_the_frame_of_the_whole_image(foil):
     roi = hs.roi.RectangularROI(300, 0, 600, 600)
     network = reconstruct_series(foil.images, "Ni", 10, **NOTES, roi=roi, refine=False)
@@ -220,7 +220,7 @@ def test_a_roi_gives_its_own_lines_in_the_frame_of_the_whole_image(foil):
     assert is_true.mean() > 0.9
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_geometry_stays_where_the_model_does_not_hold(demo, monkeypatch):
     monkeypatch.setattr(fitting, "MAX_MODELLED_NM", 50)
     network = reconstruct_series(**demo, convergence_angle=10)
@@ -229,7 +229,7 @@ def test_the_geometry_stays_where_the_model_does_not_hold(demo, monkeypatch):
     assert demo_images.load_demo_truth().score(network).right > 0.8
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_region_of_a_saved_field_is_refined_in_its_frame(demo, tmp_path):
     reconstruct_series(**demo, mode="BF-STEM").save(tmp_path / "field.npz")
     field = load(tmp_path / "field.npz")

@@ -46,7 +46,7 @@ def test_given_rotations_hold_although_a_mirrored_camera_would_make_them_one():
     np.testing.assert_allclose(setup.fit_rotations()[0], [25, -85], atol=0.05)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flip", "offsets", "sides"),
     [

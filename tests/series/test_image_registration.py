@@ -120,7 +120,7 @@ def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced():
     assert misplacement_nm(placement) < STEP / 2
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("start", [None, TRUE])
 def test_an_image_of_another_area_is_left_out(start):
     (images, detections), (others, their_detections) = area(0.02), area(0.02, seed=1)

@@ -134,7 +134,7 @@ def after_seeking_the_third_arm():
     return search.state
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_two_rounds_mostly_find_a_missing_arm(monkeypatch):
     """The trials are random, and close the junction for about three seeds in four."""
     n_closed = 0

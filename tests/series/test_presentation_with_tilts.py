@@ -77,6 +77,7 @@ def unchanged(field):
     return reconstruct(field, Presentation())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", PRESENTATIONS)
 def test_lines_and_depths_are_those_of_the_unchanged_images(field, unchanged, name):
     positions, depths = unchanged
@@ -91,5 +92,6 @@ def test_lines_and_depths_are_those_of_the_unchanged_images(field, unchanged, na
     assert np.mean(new_distances < MAX_DISTANCE_PX) > min_agreement
 
 
+@pytest.mark.long
 def test_a_field_that_is_sampled_four_times_as_finely_keeps_its_depths(field):
     assert score_field(field, factor=4) > score_field(field, factor=1) - 0.03

@@ -38,7 +38,7 @@ def test_a_wrong_setting_of_a_trial_is_refused_by_name(setting):
         simulate_image_trial("Ni", **setting)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.usefixtures("jobs_without_figures")
 def test_the_command_fits_six_finer_images_of_a_measured_thickness(trial, tmp_path, capsys):
     images, notes, truth = trial

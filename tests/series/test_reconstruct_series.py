@@ -83,6 +83,7 @@ def test_it_finds_what_the_first_scan_hides_with_signed_vectors():
     assert joined["named"] >= alone["named"] and joined["correct"] > alone["correct"]
 
 
+@pytest.mark.long
 def test_three_areas_get_their_lines_vectors_and_thickness():
     areas = [(reconstructed()[0], recorded()[1])]
     for seed, name in enumerate(["two_zones", "bcc"], SEED + 1):
@@ -156,6 +157,7 @@ def test_the_contrast_table_shows_a_vector_that_contradicts_the_measurement():
     assert (after["measured (200)"] * after["g·b (200)"] < 0).any()
 
 
+@pytest.mark.long
 def test_each_scan_has_a_match_that_is_better_than_its_own():
     network = reconstructed()[0]
     explained = [match.explained for match in network.series.matches]
@@ -250,6 +252,7 @@ def test_another_area_is_refused_by_name_even_if_it_is_the_first():
     assert any("is left out" in doubt.text for doubt in remarks.doubts)
 
 
+@pytest.mark.long
 def test_another_grain_is_refused_by_name_and_no_scan_is_changed():
     first, second, _ = scans()
     second.data = np.rot90(second.data, axes=(2, 3))[::-1].swapaxes(0, 1)
@@ -283,6 +286,7 @@ def resumed():
             return reconstruct(), given, was_restored
 
 
+@pytest.mark.long
 def test_an_interrupted_series_restores_its_scans_and_repeats_no_step(resumed):
     _, given, was_restored = resumed
     assert was_restored
@@ -299,6 +303,7 @@ def test_a_rotated_scan_is_joined_and_shows_the_mirrored_camera(resumed):
         assert abs(wrapped(stereo.scan_rotation - truths[0]["rotation_deg"] - offset)) < 8
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("reports_without_figures")
 def test_the_command_leaves_out_an_unusable_scan_and_takes_a_thickness(tmp_path, capsys):
     given, truth = scans(), recorded()[1][0]
@@ -324,6 +329,7 @@ def test_the_command_leaves_out_an_unusable_scan_and_takes_a_thickness(tmp_path,
     assert (tmp_path / "out" / "scans.png").stat().st_size > 10_000
 
 
+@pytest.mark.long
 def test_the_same_band_twice_leaves_one_scan_with_a_warning():
     first = reconstructed()[1][0]
     with pytest.warns(ImageQualityWarning, match=r"Only scans\[0\] could be used"):
@@ -332,6 +338,7 @@ def test_the_same_band_twice_leaves_one_scan_with_a_warning():
     assert any("has the Kikuchi band of scans[0]" in text for text in warnings_of(lines))
 
 
+@pytest.mark.long
 def test_two_tilts_under_one_reflection_check_the_depths():
     kind, _ = ROUTES["one_zone"]
     kind = replace(kind, crystals=("Ni",), density=(1.8e-4, 1.8e-4), dirt=(0.008, 0.008))
@@ -386,6 +393,7 @@ def test_a_scan_names_its_next_reflections_for_its_refined_lines():
         first.next_reflections(max_tilt=0.01)
 
 
+@pytest.mark.long
 def test_the_side_of_the_focus_is_not_guessed_for_a_tilt():
     scan = scans()[0].calibrate_disc(recorded()[1][0]["alpha_mrad"]).calibrate_crystal("Ni")
     holder = {"holder_axis": 30, "holder_angles": (0, 0)}
@@ -446,6 +454,7 @@ def test_one_file_takes_corrections_on_several_scans(tmp_path):
         again.undo()
 
 
+@pytest.mark.long
 def test_the_inspector_of_a_series_repeats_corrections_on_all_scans(tmp_path):
     network, given, _ = reconstructed()
     path = tmp_path / "edits.json"
@@ -504,6 +513,7 @@ def test_a_fit_with_too_little_contrast_is_named_so(tmp_path, reports_without_fi
         assert "nan%" not in lines.report(tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_series_without_the_side_of_its_focus_gives_no_signs(tmp_path):
     given = scans()

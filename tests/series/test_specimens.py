@@ -97,12 +97,14 @@ def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
         inspector.restore((-500, -500))
 
 
+@pytest.mark.long
 def test_the_report_names_what_was_set_aside(faulted, tmp_path):
     network, _, _ = faulted
     network.report(tmp_path / "report.html")
     assert "bands of fringes" in (tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.long
 def test_a_seam_of_the_camera_is_set_aside_unless_it_is_wanted():
     panels = draw_seamed_panels()
 

@@ -156,7 +156,7 @@ def test_negatives_are_inverted_an_empty_image_is_placed_and_another_area_is_not
     assert np.mean(network.contrast_table().query("is_placed")["class"] == "1/2<111>") > 0.7
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_image_that_is_not_placed_keeps_its_lines_and_changes_no_count(tmp_path):
     arcs = draw_arcs(seed=5, count=12)
     images = as_signals([draw_panel(arcs, CAMERAS[2], seed=5), *draw_panels()[:2]])
@@ -191,7 +191,7 @@ def test_an_image_that_is_not_placed_keeps_its_lines_and_changes_no_count(tmp_pa
     assert not editor.lines.contrast_table().is_placed.iloc[-1]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_points_place_an_image_that_the_command_cannot_place(tmp_path, capsys):
     points = write_rotated_pair(tmp_path / "figure")
     main(["series", str(tmp_path / "figure"), "--crystal", "Fe", "--out", str(tmp_path / "out")])

@@ -113,7 +113,7 @@ def test_another_crystal_is_refused_and_changes_nothing(scan):
     assert other.foil_orientation.crystal == NICKEL
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_crystal_with_the_right_band_and_the_wrong_lattice_is_doubted():
     counts, truth = simulated_scan(67_003, replace(KINDS["bcc"], crystals=("Fe",)), (24, 24))
     iron = as_signal(counts, truth).calibrate_disc(truth["alpha_mrad"])
@@ -140,7 +140,7 @@ def test_a_wrong_convergence_angle_is_corrected_in_a_warning(recorded):
         recorded.deepcopy().calibrate_disc(52).calibrate_crystal("Ni", g=(2, 0, 0))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_rival_orientation_does_not_hide_a_wrong_angle(recorded, monkeypatch):
     monkeypatch.setattr("hyperspy_stereo.scan.indexing.solution.MIN_SIGNIFICANCE", np.inf)
     with pytest.warns(CalibrationWarning):
@@ -162,7 +162,7 @@ def test_what_is_missing_is_named(recorded):
         bare.calibrate_disc(3).calibrate_crystal("Ni")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "kind", [replace(KINDS["hcp"], crystals=("Ti",)), replace(KINDS["usual"], density=(0, 0))]
 )
@@ -231,7 +231,7 @@ def test_a_band_that_is_calibrated_after_the_crystal_is_corrected_too(scan, mist
     assert stereo.kikuchi_correction < -0.2 * stereo.Disc.radius
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_typed", [False, True])
 def test_the_fit_reads_the_band_of_the_crystal(scan, recorded, mistaken_band_edge, is_typed):
     misled = recorded.deepcopy().calibrate_disc().calibrate_kikuchi()
@@ -246,7 +246,7 @@ def test_the_fit_reads_the_band_of_the_crystal(scan, recorded, mistaken_band_edg
     assert "mrad from" not in " ".join(warnings_of(refined))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_bent_foil_is_indexed_and_followed_without_reading_it_again():
     counts, truth = simulated_scan(68_104, BENT, (40, 40))
     bent, rows_read = as_signal(counts, truth).as_lazy(), []
@@ -289,7 +289,7 @@ def moved(counts, matrix, axes):
     return np.flip(counts, reversed_axes)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("of_scan", "of_detector"),
     [(IDENTITY, MIRROR), (MIRROR, QUARTER), (TRANSPOSE, TRANSPOSE), (QUARTER, -IDENTITY)],

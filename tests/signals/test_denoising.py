@@ -94,7 +94,7 @@ def test_noise_is_known_also_where_images_were_rotated():
             assert np.std(drawn[chosen]) == pytest.approx(np.std((rotated - true)[chosen]), rel=0.1)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [6, 8])  # noise whose remains resemble lines
 def test_an_empty_image_stays_empty(seed):
     flat = np.random.default_rng(seed).poisson(30, (2, 96, 96)) * 1.0

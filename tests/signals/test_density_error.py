@@ -132,7 +132,7 @@ def test_a_notebook_that_runs_again_gives_the_same_lines(crossing, tmp_path):
     assert names["editor"].lines.total_length == first.lines.total_length
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("seed", [6_391_003, 6_391_006])
 def test_a_hole_changes_unsure_lines_within_their_error_or_costs_their_density(seed):

@@ -135,7 +135,7 @@ def many_views():
     return StereoPair(images).set_incidence(incidence)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lines_of_many_noisy_views_are_found_together(many_views):
     maps = many_views.detect_dislocations("ridge")
     assert maps.data.shape == many_views.data.shape
@@ -189,7 +189,7 @@ def test_text_that_was_burnt_into_both_views_is_no_line(size, kept):
     assert not mask[:, :20, :60].any()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("kept", [np.asarray, da.from_array], ids=["in memory", "lazy"])
 @pytest.mark.parametrize("method", ["ridge", "unet"])
 def test_lines_above_a_data_strip_are_found_as_without_it(method, kept):

@@ -106,7 +106,7 @@ def test_the_chain_gives_the_lines_of_all_views_and_says_so(scan, maps, of_scan)
     assert scan.inspect(lines).lines.n_lines == lines.n_lines
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_choice_of_layout_method_or_option_is_followed(scan, maps):
     pair = scan.virtual_stereo()
     assert what_was_read(chain(scan.virtual_stereo("pair"))) == "segments"
@@ -153,7 +153,7 @@ def test_a_computed_pair_outlives_the_file_of_its_scan(scan, tmp_path):
         assert what_was_read(chain(pair)) == "segments"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize(("name", "lazy"), [("a.hspy", False), ("a.hspy", True), ("a.zspy", True)])
 def test_a_reopened_pair_gives_the_same_lines(scan, of_scan, tmp_path, name, lazy):
@@ -281,7 +281,7 @@ def test_a_band_that_is_not_given_is_guessed_aloud(segments):
     assert f"at {maps.metadata.Stereo.Detection.band_azimuth:.0f}°" in warnings_of(maps)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lazy_segments_stay_lazy(segments, segment_maps):
     lazy_maps = segments.as_lazy().detect_dislocations()
     assert lazy_maps._lazy
@@ -289,7 +289,7 @@ def test_lazy_segments_stay_lazy(segments, segment_maps):
     np.testing.assert_allclose(lazy_maps.reconstruct().points, segment_maps.reconstruct().points)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lines_of_segments_are_scored_reported_and_corrected(segments, segment_maps, tmp_path):
     lines = DislocationNetwork.load(segment_maps.reconstruct().save(tmp_path / "lines.npz"))
     assert lines.topology_score(lines).similarity == pytest.approx(1)

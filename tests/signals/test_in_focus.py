@@ -56,7 +56,7 @@ def recording():
     return simulated_scan(0, Kind(thickness=(150, 150), focus_above=(-75, -75)), (64, 64))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_turned", [False, True])
 def test_a_scan_in_focus_needs_no_side_and_gives_its_lines(recording, is_turned):
     counts, truth = recording

@@ -168,7 +168,7 @@ def test_tiles_agree_with_the_whole(scan, lines, monkeypatch):
     assert np.median(cKDTree(lines.points).query(tiled.points)[0]) < 3
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_fine_scan_far_from_the_focus_is_binned():
     settings = {"pixel_size": 1.0, "thickness": 120.0, "focus_depth": -300.0, "n_lines": 3}
     fine = simulate_scan((112, 112), (32, 32), seed=2, dose=10_000, **settings)
@@ -194,7 +194,7 @@ def test_a_poor_result_says_so_and_names_the_cause():
         assert known.score(signal.reconstruct()).found < 0.6
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_lens_of_an_uncorrected_microscope_is_measured():
     kind = replace(KINDS["uncorrected"], crystals=("Ni",), dose=(1e5, 1e5), spherical=(1.2, 1.2))
     counts, known = simulated_scan(66_500, kind, (56, 64))

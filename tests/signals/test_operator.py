@@ -123,7 +123,7 @@ def test_parts_of_a_pair_do_not_keep_its_scan_in_memory(scan):
     assert patterns() is None and len(parts) == 3
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("error::UserWarning")
 def test_a_scan_takes_the_calibration_of_an_earlier_one(scan):
     later = bare_scan(seed=1).calibrate_like(scan)
@@ -153,7 +153,7 @@ def test_an_earlier_calibration_that_does_not_fit_is_not_used(scan):
         bare_scan().set_microscope_parameters(convergence_angle=45).calibrate_like(scan)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_each_step_shows_itself_and_reads_nothing_lazy(scan):
     lazy = scan.as_lazy()
     pair = lazy.virtual_stereo()
@@ -167,7 +167,7 @@ def test_each_step_shows_itself_and_reads_nothing_lazy(scan):
     assert all("<img" in step._repr_html_() for step in (bare_scan(), maps, maps.reconstruct()))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_an_estimate_stands_with_the_doubt_that_voids_it():
     with pytest.warns(CalibrationWarning):
         lines = bare_scan().set_microscope_parameters(200, 60, 3.0).reconstruct()
@@ -175,7 +175,7 @@ def test_an_estimate_stands_with_the_doubt_that_voids_it():
         assert shown.index("precision (estimate)") < shown.index("the depths may be mirrored")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_refinement_shows_a_doubt_once_and_at_the_users_line(scan):
     part = scan.inav[20:52, 70:102].calibrate_crystal("Ni")
     lines = part.reconstruct()

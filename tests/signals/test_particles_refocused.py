@@ -56,7 +56,7 @@ def test_particles_at_all_depths_are_sharp_in_the_overlay(scene, maps):
     assert maps.plot_overlay(3).images[0].get_array().shape == maps.data.shape[1:]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_two_sigma_contain_most_depths():
     errors, n_true, n_found = [], 0, 0
     scenes = {"stacked": True}, {"texture": 0.03}, {"band": 0.6}, {"contrast": 0.3}
@@ -88,7 +88,7 @@ def test_segments_in_the_wrong_order_are_blamed():
         views.detect_particles(**KNOWN)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("settings", [{}, {"texture": 0.03, "band": 0.6}])
 def test_a_scan_without_particles_gives_an_empty_cloud(settings, tmp_path):
     views = drawn_scan(count=0, side=48, **settings)[0].virtual_stereo("light field")
@@ -96,7 +96,7 @@ def test_a_scan_without_particles_gives_an_empty_cloud(settings, tmp_path):
     assert hs.load(tmp_path / "maps.hspy").reconstruct().points_in_scan.shape == (0, 3)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_bright_and_dark_spots_together_ask_for_the_polarity():
     bright, dark = (drawn_scan(1.5, 8, c, side=48, seed=n)[0] for n, c in enumerate((0.3, -0.4)))
     bright.data += dark.data

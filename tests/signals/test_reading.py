@@ -87,7 +87,7 @@ def test_refining_again_changes_nothing(first_day):
         np.testing.assert_array_equal(getattr(again, name), getattr(refined, name))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_sigma_does_not_shrink_when_changed_lines_are_fitted_again(first_day):
     scan, _, refined, _, _ = first_day
     again = refined

@@ -154,7 +154,7 @@ def test_a_curve_that_begins_at_one_atom_is_noticed():
     assert counted.total_atoms().atoms == pytest.approx(ATOMS.sum(), rel=0.01)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
 def test_the_range_of_a_blurred_phase_contrast_image_holds_the_truth():
     image, truth = example_atoms("HRTEM", dose=1e6)

@@ -49,6 +49,7 @@ def test_a_scan_its_pair_and_its_map_have_one_score(scan, of_scan):
         assert step.topology_score().similarity == pytest.approx(of_scan.similarity, abs=0.01)
 
 
+@pytest.mark.long
 def test_fewer_electrons_and_four_quadrants_score_lower(scan, of_scan):
     faint = scan.deepcopy()
     faint.data = np.random.default_rng(0).binomial(scan.data, 0.02).astype(scan.data.dtype)
@@ -56,6 +57,7 @@ def test_fewer_electrons_and_four_quadrants_score_lower(scan, of_scan):
     assert scan.virtual_stereo(segments=4).topology_score().similarity < of_scan.similarity - 0.1
 
 
+@pytest.mark.long
 def test_a_map_outlives_its_scan_and_follows_a_crop_but_no_file(scan, of_scan, tmp_path):
     copy = scan.deepcopy()
     maps, is_alive = copy.virtual_stereo().detect_dislocations(), weakref.ref(copy)
@@ -70,6 +72,7 @@ def test_a_map_outlives_its_scan_and_follows_a_crop_but_no_file(scan, of_scan, t
         hs.load(tmp_path / "maps.hspy").topology_score()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", ["scan", "pair", "map"])
 def test_a_lazy_scan_is_read_once(scan, of_scan, step):
     reads = []
@@ -86,6 +89,7 @@ def test_a_lazy_scan_is_read_once(scan, of_scan, step):
     assert sum(reads) <= len(scan.data)
 
 
+@pytest.mark.long
 def test_a_lazy_map_can_be_scored_once_it_is_computed(scan, of_scan):
     maps = scan.as_lazy().virtual_stereo().detect_dislocations()
     maps.compute()
@@ -111,6 +115,7 @@ def test_a_ranking_of_scans_shows_their_estimates_and_their_doubts(scan, of_scan
         assert only_flat.best == "a"
 
 
+@pytest.mark.long
 def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     stack = hs.stack(pairs[::-1], show_progressbar=False)
     ranking = stack.topology_score()
@@ -123,6 +128,7 @@ def test_a_stack_of_pairs_is_ranked_with_intervals(pairs):
     np.testing.assert_array_equal(stack.detect_dislocations().topology_score().final, ranking.final)
 
 
+@pytest.mark.long
 def test_a_score_reuses_the_lines_of_its_pair_unless_anything_was_changed(pairs, monkeypatch):
     pair = pairs[0].deepcopy()
     maps = pair.detect_dislocations()
@@ -150,6 +156,7 @@ def test_depths_that_are_unsure_lower_the_score_of_equal_lines():
     assert "too unsure of its depth: 32 %" in repr(scores[1])
 
 
+@pytest.mark.long
 def test_a_map_of_a_pair_is_scored_with_its_own_options_also_from_a_file(pairs, tmp_path):
     pair = pairs[0]
     default = pair.topology_score()

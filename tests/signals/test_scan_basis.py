@@ -142,7 +142,7 @@ def use(scan, rng, folder):
 CHANGES = [crop, crop_detector, convert_units, multiply, add, save_and_reload, use]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
 def test_any_order_of_changes_gives_what_a_fresh_calibration_does(seed, tmp_path):
     rng = np.random.default_rng(seed)

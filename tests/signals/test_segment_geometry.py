@@ -53,7 +53,7 @@ def recorded(virtual, order=range(8), **options):
     return StereoPair.from_segments(images, rings=2, convergence_angle=60, **known | options)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("order", "offset", "said"),
     [
@@ -90,7 +90,7 @@ def test_opposite_azimuths_are_doubted_if_the_side_of_the_focus_is_not_given(vir
         check_for_lines(recorded(virtual, azimuths=azimuths_of(virtual) + 180))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_rotation_may_be_left_out(virtual):
     expected = chain(recorded(virtual, azimuths=azimuths_of(virtual), check_geometry=False))
     lines = chain(recorded(virtual, defocus_sign=1).as_lazy())
@@ -107,7 +107,7 @@ def test_the_rotation_may_be_left_out(virtual):
     assert "may be mirrored" in str(said[0].message) and "Kikuchi" in str(said[1].message)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_lazy_segments_are_corrected_when_they_are_read(virtual):
     order = [2, 1, 0, 3, 6, 5, 4, 7]
@@ -119,7 +119,7 @@ def test_lazy_segments_are_corrected_when_they_are_read(virtual):
     assert "order of the segments" in warnings_of(lines)[0]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_dead_segment_hides_no_rotation_and_the_inspector_takes_the_given_views(virtual):
     views = recorded(virtual, defocus_sign=1)
@@ -132,7 +132,7 @@ def test_a_dead_segment_hides_no_rotation_and_the_inspector_takes_the_given_view
     assert agreement(lines, redrawn) > 0.9
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_inverted_amplifiers_are_told_by_the_shot_noise(virtual):
     assert not are_inverted(virtual.data) and are_inverted(30_000 - virtual.data)
     views = recorded(virtual, azimuths=azimuths_of(virtual))

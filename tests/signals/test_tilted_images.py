@@ -139,7 +139,7 @@ def test_a_registered_series_stays_as_it_is():
     assert (found.moved, found.residual, found.tilt_axis) == (False, 0, 0)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_views_of_a_series_are_brought_back_into_register():
     places = np.array([(3, -2, 0.4), (-4, 1, -0.5), (0, 0, 0), (2, 5, 0.3), (-6, -3, -0.2)])
     found = inclined_lines(places).align(tilt_axis=0).metadata.Stereo.Alignment

@@ -64,7 +64,7 @@ def test_a_patch_that_was_filled_with_the_median_is_excluded():
     assert np.count_nonzero(causes == Cause.NO_DATA) == 50 * 35
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
 @pytest.mark.parametrize("is_dark_field", [False, True])
 def test_the_density_of_the_remaining_foil_stays(is_dark_field):

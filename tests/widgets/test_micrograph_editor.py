@@ -295,7 +295,7 @@ def test_one_mark_removes_the_boundary_of_the_example_and_a_polygon_only_its_are
     assert marked.area - cut.area == pytest.approx(112 * 512, rel=0.02)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_report_of_a_checked_image_names_its_file_and_asks_for_no_check(tmp_path):
     (path,) = write_example("boundary", tmp_path)
     with pytest.warns(UserWarning, match="accept one of them"):

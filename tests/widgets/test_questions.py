@@ -166,7 +166,7 @@ def test_a_fault_is_reported_only_once_it_is_confirmed(drawn):
     assert "1 confirmed by eye" in confirmed._repr_html_()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_points_register_an_image_also_after_reopening(tmp_path):
     points = write_rotated_pair(tmp_path / "figure")
     network = reconstruct_series(tmp_path / "figure", "Fe")

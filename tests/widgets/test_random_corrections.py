@@ -45,6 +45,7 @@ def assert_same_lines(first, second):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_random_corrections_replay_twice_and_are_undone(subject, seed, tmp_path):
     names, opening, further_tools = subject

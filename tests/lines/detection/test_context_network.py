@@ -55,7 +55,7 @@ def test_weights_that_need_an_encoder_have_their_own_format():
     assert DetectorWeights.LINES_2.info["format"] == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_plain_call_leaves_out_a_boundary_and_accept_brings_it_back():
     editor = Micrograph(paint_boundary_image(), pixel_size=1).detect_dislocations().edit()
     lines = editor.lines
@@ -77,7 +77,7 @@ def test_a_negative_gives_the_same_lines():
     assert list(bright.metadata.Stereo.Detection.found_polarity) == ["bright"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_faint_pile_ups_are_traced_better_than_by_the_unet_alone():
     scenes = [strained_scene(2_590_000 + n, subject="pile-up") for n in range(6)]
 
@@ -98,7 +98,7 @@ def test_tiles_leave_no_seams(monkeypatch):
     assert np.count_nonzero((network.predict(image).line > 0.5) != whole) < 0.05 * whole.sum()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "angle", "period"), [(3, -35, 25), (5, 60, 33)])
 def test_blank_corners_cost_no_lines(seed, angle, period):
     y, x = np.indices((224, 224))

@@ -77,7 +77,7 @@ def test_a_clear_negative_overrules_its_mode_with_a_warning():
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_bright_slip_traces_seldom_outvote_dark_lines_in_silence():
     scenes = [strained_scene(2_580_000 + n, subject="pile-up") for n in range(12)]
     polarities = [find_polarity(scene.clean[0], load_detector()) for scene in scenes]

@@ -55,7 +55,7 @@ def test_narrow_lines_on_a_large_frame_keep_their_resolution():
     assert scale_of(image).factor == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "factor"), [(0, 4), (3, 2.5)])
 def test_a_finely_sampled_image_keeps_its_lines(seed, factor):
     foil, _ = paint_foil(seed, 224, is_dark_field=seed % 2 == 1)

@@ -111,7 +111,7 @@ def ring(radius, tilt, warp=0.0, start=0, depth=80.0, n=48):
     return np.concatenate([points, points[:1]])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("radius, warp", [(15, 0.0), (40, 0.3)])
 def test_a_loop_has_no_seam(radius, warp):
     x = np.linspace(-2, 2, 81) * radius + 0.01

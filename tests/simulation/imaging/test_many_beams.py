@@ -54,7 +54,7 @@ def test_the_mean_pattern_shows_both_edges_of_the_band():
     np.testing.assert_allclose(band.edges, sorted([first, second]), atol=1.0)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_at_a_zone_axis_bands_compete():
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0))
     scan, _ = simulate_4dstem(
@@ -64,7 +64,7 @@ def test_at_a_zone_axis_bands_compete():
         scan.calibrate_disc().calibrate_kikuchi()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_rounding_does_not_choose_among_equivalent_reflections():
     line = Dislocation([[0, 4, 30], [16, 12, 90]], [0.18, 0.1, 0.14])
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0), dislocations=(line,), kinds=())

@@ -90,7 +90,7 @@ def test_curtains_stripe_a_foil_and_beyond_its_boundary_is_vacuum():
     assert down.std() > 3 * right.std()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("mode", MODES[1:])
 def test_a_trial_shows_its_lines_dark_or_bright(mode):
     reflections = [((0, 1, 1), (2, 0, 0))]

@@ -61,7 +61,7 @@ def adapted(tmp_path_factory):
         return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), None, noise_level=1.5)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_further_frame_gains_where_the_starting_weights_are_poor(tmp_path):
     mine, frame = adapt_to_pile_up(tmp_path, SHIPPED)
     shipped, own = (detect(frame.clean[0], weights) for weights in (SHIPPED, mine))
@@ -114,7 +114,7 @@ def test_adapted_weights_without_their_entry_are_refused(adapted, tmp_path):
         detect(frame.clean[0], save_weights(tmp_path / "cut.safetensors", state, info))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_starting_weights_are_kept_if_nothing_is_gained(adapted, quick, tmp_path, monkeypatch):
     monkeypatch.setattr(adapting, "pooled_f1", lambda *_: 0.8)
     mine, frame = adapted

@@ -35,7 +35,7 @@ def store(tmp_path_factory):
     return SceneStore(tmp_path_factory.mktemp("data") / "light_field")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_legs_are_resumed_and_exported_and_do_worse_than_the_shipped_weights(
     store, tmp_path, monkeypatch
 ):

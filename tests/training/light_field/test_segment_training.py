@@ -36,7 +36,7 @@ def test_a_segment_sums_the_directions_that_its_aperture_states():
     np.testing.assert_allclose(centroids, aperture_centroids(apertures), atol=0.03)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_shipped_weights_read_new_crops_better_than_their_start():
     scene, rng = render_disc_scene(VALIDATION_SEED + 8), np.random.default_rng(0)
     batch = stacked([random_segment_crop(rng, scene) for _ in range(8)])
