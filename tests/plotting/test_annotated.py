@@ -181,7 +181,7 @@ def test_the_table_is_shown_with_units_and_stays_a_plain_one():
     assert "length (nm)" not in table[["z", "length"]]._repr_html_()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("is_lazy", [False, True])
 def test_the_first_look_needs_no_calibration_and_leaves_none(monkeypatch, is_lazy):
     monkeypatch.setattr(first_look, "shows_stills", lambda: True)

@@ -63,6 +63,7 @@ def test_a_file_for_paradis_has_all_lines_with_one_assumed_sign(signed, unsigned
     assert "Signs of b are not known" in text
 
 
+@pytest.mark.long
 def test_refining_again_gives_the_signs_once_the_flip_is_known(unsigned):
     scan = crop_without_flip()
     again = scan.refine(unsigned, ORIENTATION)

@@ -107,7 +107,7 @@ def test_lines_keep_their_numbers_and_their_sense(part, refined):
         assert np.abs(moves[:, :2]).max() < 3 * lines.pixel_size
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_start_that_differs_by_rounding_gives_the_same_lines(part, refined):
     scan, _, lines = part
     noise = np.random.default_rng(0).normal(0, 1e-5, lines.points.shape)
@@ -159,7 +159,7 @@ def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined)
     assert not has_fitted_thickness(refined.replaced().set_foil_thickness(222.0))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part, refined):
     scan, truth, _ = part
     again = scan.refine(refined.replaced().set_foil_thickness(truth["thickness_nm"]), ORIENTATION)
@@ -259,7 +259,7 @@ def test_the_methods_tell_edits_before_the_fit_from_those_after_it(refined):
     assert "edited" in before and "edited" not in after
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):
     scan, _, lines = part
     middle = lines.pixel_size * np.array(lines.image_centre)
@@ -272,7 +272,7 @@ def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):
     assert any("does not confirm" in text for text in result.provenance["Stereo"]["warnings"])
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_wrong_sign_of_the_defocus_is_told(part):
     scan = part[0].deepcopy()
     scan.calibrate_rotation(rotation=scan.metadata.Stereo.scan_rotation + 180)
@@ -319,7 +319,7 @@ def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
         Job.of_texts(texts | {"g": ""}, tmp_path)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_refuted_line_is_named_and_saved_and_gets_no_value(part, tmp_path, monkeypatch):
     scan, _, lines = part
     monkeypatch.setattr(

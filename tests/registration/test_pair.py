@@ -111,7 +111,7 @@ def test_known_similarity_without_depth(texture, degrees, scale, shift):
     assert found.tilt_axis == 0.0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_parallax_stays_along_rows_and_does_not_become_rotation():
     size, truth = 384, similarity(4.0, 1.02, (30.0, 20.0), 384)
     curves = lines_of(21, size, 26)
@@ -163,7 +163,7 @@ def test_horizontal_tilt_axis_is_rotated_to_the_vertical():
     assert given.tilt_axis_known
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "size", "count", "axis"), [(11, 320, 24, -20), (5, 160, 12, 26)])
 def test_an_oblique_tilt_axis_is_found_or_reported_as_unknown(seed, size, count, axis):
     curves = lines_of(seed, size, count)

@@ -143,7 +143,7 @@ def test_a_study_without_loops_gives_an_upper_limit(folder, measure):
         study.compare("rolled", "annealed", of="size")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_study_compares_the_loops_of_two_doses(tmp_path):
     notes = datasets.write_example("irradiated", tmp_path)[-1]
     study = measure_study(notes, cache=tmp_path, show_progressbar=False)

@@ -25,7 +25,7 @@ def maps():
     return DislocationMap.from_masks(mask, image)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "change",
     [np.asarray, np.negative, np.fliplr, np.sqrt, lambda image: ndimage.zoom(image.T, 3, order=1)],
@@ -46,7 +46,7 @@ def test_a_fit_with_many_beams_goes_into_a_density(maps):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_what_decides_no_thickness_is_refused(pattern):
     rng = np.random.default_rng(0)
     for image, message in (

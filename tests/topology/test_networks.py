@@ -27,7 +27,7 @@ DAMAGE = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("name", DAMAGE)
 def test_the_truth_is_best_and_each_damage_lowers_the_score(name, seed):
