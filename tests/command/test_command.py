@@ -67,7 +67,7 @@ def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, ca
     assert (folder / "out/one/report.html").stat().st_mtime_ns == written
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.skipif(
     sys.platform == "win32" and "WINEPREFIX" in os.environ,
     reason="dask.distributed waits for the coarse clock of Windows, which Wine does not have",
