@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -45,6 +45,12 @@ MEAN_DIAMETER_ERROR = 0.21
 RING_DIAMETER_ERROR = 0.18
 MEAN_RING_DIAMETER_ERROR = 0.08
 PLANE_ERROR_DEG = 7.0  # of a ring whose plane is given
+
+
+def _make_empty_table() -> pd.DataFrame:
+    import pandas as pd
+
+    return pd.DataFrame()
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -91,8 +97,8 @@ class SmallLoops:
     density_without: tuple[float, float]
     max_diameter: float
     units: str
-    table: pd.DataFrame
-    classes: pd.DataFrame
+    table: pd.DataFrame = field(default_factory=_make_empty_table)
+    classes: pd.DataFrame = field(default_factory=_make_empty_table)
 
     def __len__(self) -> int:
         return len(self.lines)
