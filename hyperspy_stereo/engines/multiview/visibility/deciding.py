@@ -169,14 +169,15 @@ def _allow_for_record(network: LineSet, probability: np.ndarray) -> np.ndarray:
     """Return probabilities (L, K) that heed the doubts about the whole record."""
     series, frame, record = series_of(network), network.crystal_frame, SeriesMetadata(network)
     assert frame is not None
-    classes = name_classes(series.candidates, frame)
     g_dot_b = series.candidates @ series.reflections.T
-    if record.are_lines_threading:
-        has_g = series.reflections.any(axis=1)
-        verdicts = undoubted_verdicts(network)[:, has_g]
-        probability = pool_classes(probability, classes, verdicts, g_dot_b.T[has_g])
-    if frame.hexagonal and is_by_geometry(network):
-        probability = pool_basal_vectors(probability, classes, g_dot_b)
+    if frame.hexagonal:
+        classes = name_classes(series.candidates, frame)
+        if record.are_lines_threading:
+            has_g = series.reflections.any(axis=1)
+            verdicts = undoubted_verdicts(network)[:, has_g]
+            probability = pool_classes(probability, classes, verdicts, g_dot_b.T[has_g])
+        if is_by_geometry(network):
+            probability = pool_basal_vectors(probability, classes, g_dot_b)
     if record.is_twin_open:  # only their glide planes part the vectors of equal g·b
         is_alike = np.isclose(g_dot_b[:, None], g_dot_b).all(axis=2)
         probability = probability @ (is_alike / is_alike.sum(axis=0))
@@ -189,10 +190,10 @@ def _allow_for_record(network: LineSet, probability: np.ndarray) -> np.ndarray:
 def pool_basal_vectors(
     probability: np.ndarray, classes: np.ndarray, g_dot_b: np.ndarray
 ) -> np.ndarray:
-    """Return probabilities (L, K) that <a> vectors with like signs of `g_dot_b` (K, S) share.
+    """Return probabilities (L, K) that are equal for <a> vectors of like signs of g·b.
 
-    They share their glide plane, and the strength of their contrast parts them no better than
-    chance.
+    `g_dot_b` is (K, S). Such vectors have one glide plane, and the strength of their contrast
+    parts them no better than chance.
     """
     is_basal = classes == "<a>"
     signs = np.sign(np.round(g_dot_b))
