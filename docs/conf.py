@@ -17,7 +17,7 @@ from generated_tables import insert_tables
 
 project = "hyperspy_stereo"
 author = "The hyperspy_stereo developers"
-copyright = f"2026, {author}"
+copyright = f"2026–2027, {author}"
 release = version = __version__
 
 extensions = [

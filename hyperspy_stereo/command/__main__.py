@@ -224,7 +224,7 @@ def _parser() -> argparse.ArgumentParser:
         "--min-probability",
         type=float,
         help=(
-            "lowest probability for a line to get its Burgers vector, from 0 to 1 (0.8; scans 0.88)"
+            "lowest probability for a line to get its Burgers vector, 0 to 1 (0.65; scans 0.88)"
         ),
     )
     series.add_argument(

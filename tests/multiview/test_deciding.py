@@ -40,9 +40,10 @@ def drawn_network():
     return drawn_result(G, ENDS).network
 
 
-def decided(verdicts, ranking, is_depthless=False, **record):
+def decided(verdicts, ranking, is_depthless=False, is_hexagonal=False, **record):
     """Return the drawn lines with other verdicts (L, S) and another ranking (L, K)."""
     network = drawn_network().replaced()
+    network.crystal_frame = replace(network.crystal_frame, hexagonal=is_hexagonal)
     index = network.line_index
     network.series = replace(
         network.series,
@@ -70,6 +71,11 @@ def test_an_extinction_that_leaves_one_vector_gives_it_to_a_long_line_only():
     assert table.burgers.tolist() == 3 * ["±1/2[01-1]"] + [""]
     assert table.probability[0] < 0.7 and table.reason[0] == ""
     assert table.favourite[SHORT] == "±1/2[01-1]" and "too short" in table.reason[SHORT]
+
+
+def test_in_a_hexagonal_crystal_one_extinction_does_not_outweigh_the_contrast():
+    row = alike("IVVV", {A: 0.3, B: 0.1}, is_hexagonal=True).contrast_table().iloc[0]
+    assert row.burgers == "" and row.probability <= 0.3
 
 
 def test_basal_vectors_that_only_the_strength_of_contrast_parts_are_equally_probable():
