@@ -223,9 +223,7 @@ def _parser() -> argparse.ArgumentParser:
     series.add_argument(
         "--min-probability",
         type=float,
-        help=(
-            "lowest probability for a line to get its Burgers vector, 0 to 1 (0.65; scans 0.88)"
-        ),
+        help="lowest probability for a line to get its Burgers vector, 0 to 1 (0.65; scans 0.88)",
     )
     series.add_argument(
         "--refine",
