@@ -2,7 +2,9 @@
 
 import csv
 import io
+import tempfile
 import warnings
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -46,7 +48,8 @@ def content(result):
 
 def loaded_or_told(path, raw):
     """Return the content of a file with other bytes; None if an error or a warning names it."""
-    whole = path.read_bytes()
+    # In a new folder, since Windows overwrites no file whose map awaits the garbage collector.
+    path = Path(tempfile.mkdtemp(dir=path.parent), path.name)
     path.write_bytes(raw)
     try:
         with warnings.catch_warnings():
@@ -55,8 +58,6 @@ def loaded_or_told(path, raw):
     except (ValueError, UserWarning) as error:
         assert path.name in str(error)
         return None
-    finally:
-        path.write_bytes(whole)
 
 
 @pytest.mark.parametrize("suffix", [".csv", ".vtp", ".npz"])
@@ -79,7 +80,7 @@ def test_a_cloud_comes_back(folder, suffix, xyz, units, info):
 @given(texts, st.sampled_from(",;\t"))
 def test_no_cell_begins_a_formula(folder, text, separator):
     cloud = ParticleCloud([[1, 2, 3]], units=text, info={text: [text, f"={text}"]})
-    table = io.StringIO(cloud.save(folder / "a.csv").read_text())
+    table = io.StringIO(cloud.save(folder / "a.csv").read_text("utf-8"))
     cells = [cell for row in csv.reader(table, delimiter=separator) for cell in row]
     assert not [cell for cell in cells if cell.lstrip(' "').startswith(tuple("=+-@"))]
 
