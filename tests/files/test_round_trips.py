@@ -2,6 +2,7 @@
 
 import csv
 import io
+import shutil
 import tempfile
 import warnings
 from pathlib import Path
@@ -49,7 +50,10 @@ def content(result):
 def loaded_or_told(path, raw):
     """Return the content of a file with other bytes; None if an error or a warning names it."""
     # In a new folder, since Windows overwrites no file whose map awaits the garbage collector.
+    header = path.with_suffix(".hdr")
     path = Path(tempfile.mkdtemp(dir=path.parent), path.name)
+    if header.exists():
+        shutil.copy(header, path.parent)
     path.write_bytes(raw)
     try:
         with warnings.catch_warnings():
