@@ -5,7 +5,8 @@ PYTHON ?= python$(shell cat .python-version)
 VENV := .venv
 PY := $(VENV)/bin/python
 # numcodecs 0.15 does not compile as C23, the default from GCC 15 on.
-INSTALL := CFLAGS="-O2 -std=gnu17" $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
+# CFLAGS would replace the flags of Python, and numcodecs aborts without their -DNDEBUG.
+INSTALL := CPPFLAGS=-std=gnu17 $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
 INSTALLED := $(VENV)/.installed
 READY := $(VENV)/.ready
 # Test processes: one for each processor, each of which takes about 1.5 GB.
