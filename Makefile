@@ -6,7 +6,8 @@ VENV := .venv
 PY := $(VENV)/bin/python
 # numcodecs 0.15 does not compile as C23, the default from GCC 15 on.
 # CFLAGS would replace the flags of Python, and numcodecs aborts without their -DNDEBUG.
-INSTALL := CPPFLAGS=-std=gnu17 $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
+export CPPFLAGS += -std=gnu17
+INSTALL := $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
 INSTALLED := $(VENV)/.installed
 READY := $(VENV)/.ready
 # Test processes: one for each processor, each of which takes about 1.5 GB.
