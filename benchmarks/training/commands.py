@@ -1,4 +1,4 @@
-"""Draw scenes, train the older networks and that of scans on them, and export the weights."""
+"""Draw scenes, train the older networks and those of scans on them, and export the weights."""
 
 from __future__ import annotations
 
@@ -59,6 +59,7 @@ def _parser() -> argparse.ArgumentParser:
         ("matcher", "train the descriptor of the curve matcher"),
         ("columns", "train the network that finds atomic columns"),
         ("light_field", "train the network that finds lines in all views of a scan"),
+        ("segments", "train the network that finds lines in the images of segments"),
     ):
         add = command(name, f"{name}.train.run", what)
         add(
@@ -69,10 +70,8 @@ def _parser() -> argparse.ArgumentParser:
         )
         add("--out", required=True, help="folder for checkpoints, log and curves")
         add("--resume", action="store_true", help="resume the run in --out")
-        if name in ("detector", "columns", "light_field"):
+        if name in ("detector", "columns", "segments"):
             add("--data", **drawn)
-        if name == "light_field":
-            add("--textures", metavar="FOLDER", help="real pictures to lay on the foils' surfaces")
         if name == "detector":
             add(
                 "--watch",
@@ -86,6 +85,7 @@ def _parser() -> argparse.ArgumentParser:
         ("export-descriptor", "export_descriptor", "a snapshot of the descriptor", "descriptor"),
         ("export-columns", "export_columns", "a snapshot of the column finder", None),
         ("export-light-field", "export_light_field", "a snapshot of the light field's net", None),
+        ("export-segments", "export_segments", "a snapshot of the segments' net", None),
     ):
         add = command(name, f"export.{function}", f"turn {what} into weights with model card")
         add("--run", dest="folder", required=True, help="--out of the training")

@@ -33,16 +33,7 @@ CHECKPOINT = "checkpoint.json"
 #: What a checkpoint records besides settings and tensors.
 RECORDED = ("step", "seconds", "best_step", "best_score", "sums", "counted")
 #: Settings that may change when a run is resumed.
-FREE = (
-    "minutes",
-    "checkpoint_seconds",
-    "workers",
-    "threads",
-    "log_every",
-    "further_steps",
-    "further_specimens",
-    "n_reviewing_legs",
-)
+FREE = ("minutes", "checkpoint_seconds", "workers", "threads", "log_every")
 
 
 @dataclass(frozen=True)
@@ -360,9 +351,9 @@ def draw_curves(losses: pd.DataFrame, scores: pd.DataFrame, picture: Path) -> No
         figure.savefig(temporary, dpi=110)
 
 
-def prepared(
-    batch: Callable[[int], Batch], first: int, settings: EngineSettings
-) -> Iterator[Batch]:
+def prepared[Item](
+    batch: Callable[[int], Item], first: int, settings: EngineSettings
+) -> Iterator[Item]:
     """Return the batches of the remaining steps, prepared ahead where there are workers."""
     steps: Any = range(first, settings.steps)
     if settings.workers == 0:

@@ -20,13 +20,15 @@ from benchmarks.training.config import EngineSettings, config_from
 from benchmarks.training.detector.config import DetectorConfig
 from benchmarks.training.detector.train import build as build_detector
 from benchmarks.training.detector.validation import calibration_of
-from benchmarks.training.engine import CHECKPOINT, load_state
-from benchmarks.training.light_field.scenes import SCENE_VERSION
-from benchmarks.training.light_field.train import LightFieldConfig, legs_of
+from benchmarks.training.engine import load_state
+from benchmarks.training.light_field.train import LightFieldConfig
 from benchmarks.training.light_field.train import build as build_light_field
 from benchmarks.training.matcher.train import MatcherConfig
 from benchmarks.training.scm.train import NetworkSettings, SCMConfig
 from benchmarks.training.scm.train import build as build_scm
+from benchmarks.training.segments.scenes import SCENE_VERSION
+from benchmarks.training.segments.train import SegmentsConfig, training_seeds
+from benchmarks.training.segments.train import build as build_segments
 from benchmarks.training.stored_configs import CONFIGS, load_config
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
@@ -179,7 +181,9 @@ def export_descriptor(
     config = load_config(Path(folder) / "config.json", MatcherConfig)
     architecture: dict[str, Any] = {"widths": list(config.widths), "channels": config.channels}
     model = descriptor_network(**architecture)
-    state, info = read_run(folder, config, snapshot, model, name, "descriptor", architecture)
+    state, info = read_run(
+        folder, config, snapshot, model, name, "descriptor", architecture, "matcher"
+    )
     pairs = zip(config.shards, config.shares, strict=True)
     data = ", ".join(f"`{Path(shard).name}` {share:g}" for shard, share in pairs)
     return write_weights(to, state, info, channels=config.channels, data=data)
@@ -232,38 +236,37 @@ def export_columns(
 def export_light_field(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Export the last leg that the light field's network has weights of, in half precision."""
+    """Export a run of the light field's network; see `export_descriptor`."""
     config = load_config(Path(folder) / "config.json", LightFieldConfig)
-    legs = legs_of(config, folder)
-    last = max((number for number, leg in enumerate(legs) if leg.weights.exists()), default=0)
-    earlier, leg = legs[:last], legs[last]
     model = build_light_field(dataclasses.replace(config, start=""))
+    state, info = read_run(folder, config, snapshot, model, name, "light_field", model.architecture)
+    specimens = config.count_specimens(info["training"]["snapshot"] - 1)
+    values = {"specimens": specimens, "side": config.side, "batch": config.batch}
+    return _write_line_net(to, state, info, "light_field.md", **values)
+
+
+def export_segments(
+    folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
+) -> Path:
+    """Export a run of the network that reads segments; see `export_descriptor`."""
+    config = load_config(Path(folder) / "config.json", SegmentsConfig)
+    model = build_segments(dataclasses.replace(config, start=""))
     state, info = read_run(
-        leg.folder, config, snapshot, model, name, "light_field", model.architecture
+        folder, config, snapshot, model, name, "light_field", model.architecture, "segments"
     )
-    training = info["training"]
-    # Of a leg whose checkpoint is gone, the time is taken to be like that of the last.
-    seconds_per_step = training["seconds"] / training["steps"]
-    for each in earlier:
-        is_kept = (each.folder / CHECKPOINT).exists()
-        estimate = each.engine.steps * seconds_per_step
-        training["seconds"] += _read(each.folder, CHECKPOINT)["seconds"] if is_kept else estimate
-    training |= {
-        "steps": training["steps"] + sum(each.engine.steps for each in earlier),
-        "planned": sum(each.engine.steps for each in legs),
-        "seconds": round(training["seconds"], 1),
-        "scene_version": SCENE_VERSION,
-        "next_seed": leg.seeds.stop,
-    }
+    info["training"] |= {"scene_version": SCENE_VERSION, "next_seed": training_seeds(config).stop}
+    return _write_line_net(to, state, info, "segments.md", specimens=config.specimens)
+
+
+def _write_line_net(
+    to: str | Path | None, state: dict, info: dict, card: str, **values: Any
+) -> Path:
+    """Write the weights of a `LineNet` in half precision, with their card."""
     halved = {key: tensor.half() for key, tensor in state.items()}
-    start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
-    specimens = leg.seeds.stop - legs[0].seeds.start
-    others = config.validation_specimens
-    to = to or FOLDER / "light_field"
-    values = {"specimens": specimens, "others": others, "start": start, "legs": last + 1}
-    return write_weights(
-        to, halved, info, CARDS / "segments.md" if config.segments else None, **values
-    )
+    start = info["config"]["start"]
+    values["start"] = f"It began with the weights `{start}`; see their card.\n" if start else ""
+    values["others"] = info["config"]["validation_specimens"]
+    return write_weights(to or FOLDER / "light_field", halved, info, CARDS / card, **values)
 
 
 def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
@@ -289,8 +292,12 @@ def read_run(
     name: str,
     kind: str,
     architecture: dict[str, Any],
+    command: str | None = None,
 ) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Load a snapshot into `model`; return its tensors and the record of its training."""
+    """Load a snapshot into `model`; return its tensors and the record of its training.
+
+    `command` is the one that trained it, if that is not named like the `kind`.
+    """
     snapshot = snapshot or Path(folder) / "best.safetensors"
     state, header = load_state(snapshot)
     restore(model, state, str(snapshot))
@@ -300,7 +307,7 @@ def read_run(
         engine = dataclasses.replace(settings.engine, minutes=None, threads=1)
         return dataclasses.replace(settings, engine=engine)
 
-    command = {"descriptor": "matcher"}.get(kind, kind)
+    command = command or kind
     committed = (
         path.stem
         for path in sorted(CONFIGS.rglob(f"{command}*.json"))

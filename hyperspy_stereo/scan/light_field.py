@@ -84,6 +84,7 @@ def light_field_masks(
     band_centre: float,
     convergence_angle: float,
     dead: np.ndarray | None = None,
+    min_samples: int = SAMPLES_ACROSS_DISC,
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return the masks (V, H, W) of the views that the disc has room for, and their row and column.
 
@@ -101,8 +102,10 @@ def light_field_masks(
         Semi-angle of the disc, mrad.
     dead : (H, W) bool ndarray, optional
         Pixels to leave out.
+    min_samples : int
+        Least number of samples across the disc; coarser pixels are divided.
     """
-    parts = int(np.ceil(SAMPLES_ACROSS_DISC / (2 * disc.radius)))
+    parts = int(np.ceil(min_samples / (2 * disc.radius)))
     y, x = np.indices(shape).reshape(2, -1)
     pixels = np.flatnonzero(np.hypot(x - disc.centre[0], y - disc.centre[1]) < disc.radius + 1)
     dy, dx = (np.indices((parts, parts)).reshape(2, -1) + 0.5) / parts - 0.5

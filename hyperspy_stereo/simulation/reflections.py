@@ -93,7 +93,11 @@ class Reflections:
         return self.excitation - incidence @ self.vectors[:, :2].T
 
     def strong_beams(
-        self, incidence: np.ndarray, deviations: np.ndarray, slice_height: float
+        self,
+        incidence: np.ndarray,
+        deviations: np.ndarray,
+        slice_height: float,
+        min_amplitude: float | None = None,
     ) -> tuple[np.ndarray, np.ndarray]:
         """Rank the reflections at each incidence, and say how many of them to follow.
 
@@ -105,6 +109,8 @@ class Reflections:
             What the specimen adds to the excitation errors of `basis` here and there, 1/nm.
         slice_height : float
             Height of a slice, nm.
+        min_amplitude : float, optional
+            Amplitude of the weakest beam to follow; by default `MIN_AMPLITUDE`.
 
         Returns
         -------
@@ -113,6 +119,8 @@ class Reflections:
         counts : (m,) int ndarray
             One of `BEAM_COUNTS`.
         """
+        if min_amplitude is None:
+            min_amplitude = MIN_AMPLITUDE
         errors = self.excitation_errors(incidence)
         distance = np.full(errors.shape, np.inf)
         for deviation in deviations @ self.components.T:
@@ -123,12 +131,12 @@ class Reflections:
         strongest = amplitude.argmax(axis=1)
         feeding = np.maximum(potential[0], potential[strongest] * amplitude.max(axis=1)[:, None])
         amplitude = feeding / (2 * distance + feeding + 1e-12)
-        amplitude[distance * slice_height > MAX_TURNS_PER_SLICE] *= MIN_AMPLITUDE / 2
+        amplitude[distance * slice_height > MAX_TURNS_PER_SLICE] *= min_amplitude / 2
         amplitude[:, 0] = 2
         # Equivalent reflections tie, and keep the order of their indices on every processor.
         ranking = np.argsort(-amplitude.round(9), axis=1, kind="stable")
         choices = np.array([count for count in BEAM_COUNTS if count <= len(self.vectors)])
-        needed = np.minimum((amplitude > MIN_AMPLITUDE).sum(axis=1), choices[-1])
+        needed = np.minimum((amplitude > min_amplitude).sum(axis=1), choices[-1])
         return ranking, choices[np.searchsorted(choices, needed)]
 
     def slice_matrices(

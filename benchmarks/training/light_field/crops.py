@@ -1,427 +1,318 @@
-"""Batches: noisy scenes as the network reads them, and what it is to find in them."""
+"""Random exposures of a batch of scenes, as the network reads them, and what it is to find.
+
+Without all this variation the network would know each specimen, and where its lines lie.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
-from functools import cache, cached_property
-from pathlib import Path
+import math
+from dataclasses import dataclass
 
 import numpy as np
 import torch
+from torch import Tensor
 
-from benchmarks.training.light_field.conditions import SCENE_SHAPE
-from benchmarks.training.light_field.labels import DEPTH, DIAMETER, LINE, SIGN, TANGENT, WEIGHT
-from benchmarks.training.light_field.scenes import Scene
-from benchmarks.training.light_field.store import SceneStore
-from benchmarks.training.light_field.textures import textured, with_hole
-from hyperspy_stereo.engines.light_field.cores import FAULT, OTHER_GRAIN
-from hyperspy_stereo.engines.light_field.features import Optics
-from hyperspy_stereo.engines.light_field.field import LightField, blurred
-from hyperspy_stereo.engines.light_field.volume import Field, field_input
-from hyperspy_stereo.runtime.compiled import compiled
-from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
-from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-
-MARGIN = 4  # px on each side of a scene that only feed the shifted views
-CROP_SHAPE = SCENE_SHAPE[0] - 2 * MARGIN, SCENE_SHAPE[1] - 2 * MARGIN
-CORE_SIGMA_PX, CENTRE_SIGMA_PX = 1.0, 1.25  # of the tubes about lines, and of the spots
-# Electrons in the disc behind the foil.
-USUAL_DOSES, ALL_DOSES = (5e3, 5e4), (8e2, 2e5)
-N_SAMPLES = 512  # pixels on the cores of a crop at which depth and direction are taught
-SAMPLES_PER_LOOP, N_LOOP_SAMPLES = 3, 192  # the same for small loops
-SAMPLE_SIGMA_PX = 0.6  # by which they scatter about the core
-TRIANGLE_VARIANCE = 2 / 3  # of counts under triangular weights, relative to their mean
-CROSSING_DEPTH = 0.12  # of the foil; lines that are nearer in depth count as one at a pixel
-INVERTED_FRACTION = 0.07  # of the crops, whose scan rotation is wrong by 180 degrees
-AMORPHOUS_FRACTION, HOLE_FRACTION = 0.04, 0.02  # of the crops; these holes have steep sides
-LEVELLED_FRACTION = 0.03  # of the crops have no band in their mean pattern, and yet are no vacuum
-TABLES = "cores", "loops", "inclusions"  # of a scene
-ZOOMS, MAX_OVERHANG_PX = (0.88, 1.25), 3.0  # the second of a crop, beyond its scene
-CONTRAST_FACTORS = 0.8, 1.3
-BRIGHTNESS_SCATTER, CONTRAST_SCATTER = 0.02, 0.06  # of each row, relative
-UNKNOWN_FRACTION = (
-    0.1  # of the crops that lack the voltage, and of those that lack the band's width
+from benchmarks.training.light_field.draws import (
+    arange,
+    bernoulli,
+    integers,
+    log_uniform,
+    normal,
+    uniform,
 )
+from benchmarks.training.light_field.features import (
+    PIXELS_PER_THREAD,
+    light_fields,
+    network_input,
+    transformed,
+)
+from benchmarks.training.light_field.kernels import MARGIN, launch, on_device
+from benchmarks.training.light_field.labels import DEPTH, DIAMETER, SIGN, TANGENT
+from benchmarks.training.light_field.scenes import N_VIEWS, TABLE_ROWS
+from benchmarks.training.light_field.targets import targets
+from benchmarks.training.light_field.textures import ragged_vacuum, texture
+from hyperspy_stereo.engines.light_field.cores import FAULT
+from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
+
+type Scenes = dict[str, Tensor]  # as `ScenePool.take` returns them
+
+ZOOMS, MAX_OVERHANG_PX = (0.88, 1.25), 3.0  # the second of a crop, beyond its scene
+ZOOM_RADIUS_PX = 3  # of the Lanczos window
+# Fractions of the crops.
+INVERTED_FRACTION = 0.05  # their scan rotation is wrong by 180 degrees
+AMORPHOUS_FRACTION, TEXTURED_FRACTION, HOLE_FRACTION = 0.025, 0.2, 0.02
+LEVELLED_FRACTION = 0.02  # no band in their mean pattern, and yet no vacuum
+X_RAY_FRACTION = 0.1  # with hits that were too weak to be noticed
+HALVED_FRACTION = 0.06  # with every second column only, as a cross-validation reads them
+GAP_FRACTION, BEAM_STOP_FRACTION = 0.06, 0.04
+FAR_PLANE_FRACTION = 0.15
+EDGE_FRACTIONS = 0.45, 0.25, 0.1, 0.1  # with a first to a fourth edge of a rotated scan
+EDGE_DISTANCES = 0.29, 0.55  # from the middle, relative to the side
+DEAD_FRACTION = 0.01  # of the views
+CONTRAST_FACTORS = 0.8, 1.25
+BRIGHTNESS_SCATTER, CONTRAST_SCATTER = 0.02, 0.06  # of each row, relative
+# Electrons in the disc behind the foil.
+COMMON_DOSES, ALL_DOSES, COMMON_DOSE_FRACTION = (5e3, 5e4), (8e2, 2e5), 0.65
+TRIANGLE_VARIANCE = 2 / 3  # of counts under triangular weights, relative to their mean
+COUNTS_ERROR = 0.15  # relative, of the measured noise
 # The width is measured to about the first fraction; in one scan of ten other edges are taken.
 BAND_WIDTH_ERRORS = 0.08, 0.45
-SETTINGS_NOISE = 0.12  # or the network would know each specimen by its exact settings
-# Of the crops of a leg that reviews earlier specimens: all those, and those that are chosen for
-# each of the things that are rare and learned last.
-EARLIER_FRACTION, RARE_FRACTION = 0.7, 0.1
-MIN_FAULTED_AREA, REVIEWED_FAULT_WEIGHT = 0.03, 4.0
-MIN_INCLUSIONS = 5
+SETTINGS_NOISE = 0.05
+TEXTURE_SIDE_PX, NOISE_SLACK_PX = 128, 32  # as in kernels.cu
+TEXTURES_PER_HOLE, MAX_HOLE_DISTANCE_PX = 16, 32.0
+# How interpolation smooths the noise of a view, px, and how much of it neighbouring rows share.
+NOISE_KINDS = (0.3, 0.1), (0.42, 0.15), (0.42, 0.3), (0.48, 0.2)
 
 
-@dataclass(frozen=True)
-class Crops:
-    """The batch of each step, from the specimens of some `seeds`.
+@dataclass(frozen=True, eq=False)
+class Overlays:
+    """Pictures (n, TEXTURE_SIDE_PX, TEXTURE_SIDE_PX) that are laid on the views."""
 
-    It is drawn from the `first` of them, and from `per_step` more with every step. `pictures` is a
-    folder of micrographs, which are laid on some foils like computed textures. If there are
-    `earlier_seeds`, most crops are of those. `draw_crop` stands in for `random_crop`.
-    """
+    textures: Tensor
+    holes: Tensor  # the vacuum, from 0 to 1
 
-    store: SceneStore
-    batch: int
-    seeds: range
-    first: int
-    per_step: float
-    seed: int = 0
-    pictures: Path | None = None
-    earlier_seeds: range = range(0)
-    draw_crop: Callable[..., dict[str, torch.Tensor]] | None = None
-
-    def __call__(self, step: int) -> dict[str, torch.Tensor]:
-        rng = np.random.default_rng([self.seed, step])
-        n_specimens = min(self.first + int(self.per_step * step), len(self.seeds))
-        # Later specimens are drawn more often, as the earlier ones have had more steps.
-        numbers = (n_specimens * rng.random(self.batch) ** 0.45).astype(int)
-        seeds = [self.seeds[number] for number in numbers]
-        if self.earlier_seeds:
-            seeds = [self._reviewed_instead_of(seed, rng) for seed in seeds]
-        scenes = (self.store.load(seed) for seed in seeds)
-        draw_crop = self.draw_crop or random_crop
-        batch = stacked([draw_crop(rng, scene, self.pictures) for scene in scenes])
-        if self.earlier_seeds:
-            batch["has_regions"][:, FAULT] *= REVIEWED_FAULT_WEIGHT
-        return batch
-
-    def _reviewed_instead_of(self, seed: int, rng: np.random.Generator) -> int:
-        """Return mostly one of the earlier seeds, and often one that has something rare."""
-        draw = rng.random()
-        if draw > EARLIER_FRACTION:
-            return seed
-        with_faults, with_inclusions = self._rare_seeds
-        choice: Sequence[int] = self.earlier_seeds
-        if draw < RARE_FRACTION:
-            choice = with_faults or choice
-        elif draw < 2 * RARE_FRACTION:
-            choice = with_inclusions or choice
-        return choice[int(rng.integers(len(choice)))]
-
-    @cached_property
-    def _rare_seeds(self) -> tuple[list[int], list[int]]:
-        """The earlier seeds whose specimens have faults, and those that have inclusions."""
-        with_faults, with_inclusions = [], []
-        for seed in self.earlier_seeds:
-            if self.store.labels(seed, "regions")[FAULT].mean() > MIN_FAULTED_AREA:
-                with_faults.append(seed)
-            if len(self.store.labels(seed, "inclusions")) >= MIN_INCLUSIONS:
-                with_inclusions.append(seed)
-        return with_faults, with_inclusions
+    @classmethod
+    def draw(cls, n_textures: int) -> Overlays:
+        """Compute so many textures, and some holes."""
+        textures = [texture(number, TEXTURE_SIDE_PX) for number in range(n_textures)]
+        n_holes = math.ceil(n_textures / TEXTURES_PER_HOLE)
+        generators = (np.random.default_rng([57, number]) for number in range(n_holes))
+        holes = [ragged_vacuum(rng, TEXTURE_SIDE_PX, MAX_HOLE_DISTANCE_PX) for rng in generators]
+        return cls(on_device(np.array(textures)), on_device(np.array(holes)))
 
 
-def stacked(crops: list[dict[str, torch.Tensor]]) -> dict[str, torch.Tensor]:
-    """Return crops of one shape as a batch."""
-    return {name: torch.stack([crop[name] for crop in crops]) for name in crops[0]}
+def draw_noise(side: int) -> Tensor:
+    """Draw unit noise of all `NOISE_KINDS`, from which crops of scenes of `side` px are cut."""
+    banks = []
+    for sigma, shared in NOISE_KINDS:
+        noise = normal(1, 2 * N_ROWS, 2 * N_COLUMNS, side + NOISE_SLACK_PX, side + NOISE_SLACK_PX)
+        tap = math.exp(-0.5 / sigma**2)
+        for axis, weight in ((2, tap), (3, tap), (0, shared)):
+            noise = noise + weight * (noise.roll(1, axis) + noise.roll(-1, axis))
+        banks.append((noise / noise.std()).half())
+    return torch.stack(banks)
 
 
-def random_crop(
-    rng: np.random.Generator, scene: Scene, pictures: Path | None = None
-) -> dict[str, torch.Tensor]:
-    """Return `features` and `settings` of a random exposure of a scene, and what is to be found.
+def random_crops(scenes: Scenes, overlays: Overlays, noise: Tensor) -> dict[str, Tensor]:
+    """Return `features` and `settings` of a random exposure of each scene, and its `targets`."""
+    n_crops, side = scenes["views"].shape[:2]
+    is_inverted = bernoulli(INVERTED_FRACTION, n_crops)
+    is_amorphous = bernoulli(AMORPHOUS_FRACTION, n_crops)
+    scenes, edges = _reframed(scenes, is_inverted)
+    edges = torch.cat([edges, _rotated_edges(n_crops, side)], dim=1)
+    first, last = scanned_spans(edges, scenes["shifts"].new_zeros(n_crops, 1, 2), side).unbind(-1)
+    inside = ((arange(side) >= first) & (arange(side) < last)).float()
 
-    For each pixel that is the `presence` of a core, its `weight`, and that of a second, `crossing`
-    line; and the `centres` of loops and inclusions, with their `centre_weights`. `samples` and
-    `loops` are rows of `Scene.cores` and `Scene.loops`. `faces`, `regions` and `inverted` are those
-    of a `Reading`; the first two count where `has_faces` and `has_regions`.
-    """
-    scene, edges = magnify_scene(rng, scene)
-    is_amorphous = rng.random() < AMORPHOUS_FRACTION
-    scene = disturb_scene(rng, scene, is_amorphous, pictures)
-    return label_crop(rng, _exposed(rng, scene, edges), scene, is_amorphous)
+    is_common = bernoulli(COMMON_DOSE_FRACTION, n_crops, 1)
+    common_dose = log_uniform(*COMMON_DOSES, n_crops, 1)
+    dose = torch.where(is_common, common_dose, log_uniform(*ALL_DOSES, n_crops, 1))
+    counts = dose * scenes["area"] / TRIANGLE_VARIANCE * _recorded_views(scenes["incidence"])
+    views, vacuum = _expose(scenes, counts, inside, is_amorphous, overlays, noise)
 
+    inversion = 1 - 2 * is_inverted.float()
+    by_row = n_crops, N_ROWS, N_COLUMNS
+    measured_counts = (counts * normal(COUNTS_ERROR, n_crops, 1).exp()).view(by_row)
+    stated_incidence = (scenes["incidence"] * inversion[:, None, None]).view(*by_row, 2)
+    spans = scanned_spans(edges, scenes["shifts"], side)
+    fields = light_fields(views, inside, spans, measured_counts, stated_incidence)
+    is_in_half = (arange(N_COLUMNS) + integers(2, n_crops, 1, 1)) % 2 == 0
+    is_kept = is_in_half | ~bernoulli(HALVED_FRACTION, n_crops, 1, 1)
+    fields = fields._replace(weight=fields.weight * is_kept)
 
-def label_crop(
-    rng: np.random.Generator,
-    field: Field,
-    scene: Scene,
-    is_amorphous: bool,
-    far_plane_fraction: float = 0.15,
-) -> dict[str, torch.Tensor]:
-    """Return the crop of an exposed field, in a random mirror and on a random plane."""
-    flip_x, flip_y = (rng.random(2) < 0.5).tolist()
-    field, scene = field.mirrored(flip_x, flip_y), _with_mirrored_labels(scene, flip_x, flip_y)
-
-    optics = _stated_optics(rng, scene)
-    is_inverted = rng.random() < INVERTED_FRACTION
-    if is_inverted:
-        field, optics = field.inverted(), optics.inverted()
-    is_near = rng.random() < 1 - far_plane_fraction
-    plane = rng.normal(0, 0.45) if is_near else rng.uniform(-2.5, 2.5)
-    features, settings = field_input(field, plane, optics, MARGIN)
-    settings += torch.from_numpy(rng.normal(0, SETTINGS_NOISE, len(settings))).float()
-
-    visible = field.inside[MARGIN:-MARGIN, MARGIN:-MARGIN].numpy() > 0.5
-    targets = _targets(rng, scene, plane, visible, is_inverted)
-    if is_amorphous:  # texture alone is neither the grain that was meant nor another one
-        targets["has_regions"][OTHER_GRAIN] = 0
-    tensors = {name: torch.tensor(array, dtype=torch.float32) for name, array in targets.items()}
-    return {"features": features, "settings": settings, **tensors}
-
-
-def _exposed(rng: np.random.Generator, scene: Scene, edges: np.ndarray) -> LightField:
-    """Return the light field of a scene with noise, missing views, and the edges of a scan."""
-    area = scene.area * _recorded_views(rng, scene.incidence)
-    views, weight = _with_noise(rng, torch.from_numpy(scene.views), area)
-    edges, inside = add_scan_edges(rng, edges)
-    field = LightField.from_views(views, inside, weight, torch.from_numpy(scene.incidence))
-    clear_beyond(field.contrast.flatten(0, 1).numpy(), edges, scene.shifts.reshape(-1, 2))
-    return field.half(int(rng.integers(2))) if rng.random() < 0.05 else field
-
-
-def add_scan_edges(rng: np.random.Generator, edges: np.ndarray) -> tuple[np.ndarray, torch.Tensor]:
-    """Return the edges of a scene with those of a rotated scan, and the pixels inside all."""
-    edges, inside = np.vstack([edges, _rotated_edges(rng)]), torch.ones(SCENE_SHAPE)
-    clear_beyond(inside.numpy()[None], edges, np.zeros((1, 2), np.float32))
-    return edges, inside
-
-
-def _stated_optics(rng: np.random.Generator, scene: Scene) -> Optics:
-    """Return what a user and the calibration would tell the network, with their gaps and errors."""
-    step = scene.step if rng.random() < 0.93 else None
-    voltage = scene.voltage if rng.random() > UNKNOWN_FRACTION else None
-    band_width = scene.band_width * rng.lognormal(0, rng.choice(BAND_WIDTH_ERRORS, p=[0.9, 0.1]))
-    measured = band_width if rng.random() > UNKNOWN_FRACTION else None
-    return Optics(step, scene.convergence_angle, scene.defocus, scene.spherical, voltage, measured)
-
-
-def _with_mirrored_labels(scene: Scene, flip_x: bool, flip_y: bool) -> Scene:
-    """Return a scene whose labels are those of its mirror image; the views are left alone."""
-    tables = {name: getattr(scene, name).copy() for name in TABLES}
-    for table in tables.values():
-        opposite = np.subtract(SCENE_SHAPE[::-1], 1) - table[:, :2]
-        table[:, :2] = np.where([flip_x, flip_y], opposite, table[:, :2])
-        table[:, TANGENT] *= np.where([flip_x, flip_y, False], -1, 1)
-    # A mirror reverses the circuit about a line, and that along y also the direction of g.
-    tables["cores"][:, SIGN] *= -1 if flip_x else 1
-    axes = (-1,) * flip_x + (-2,) * flip_y
-    faces, regions = np.flip(scene.faces, axes), np.flip(scene.regions, axes)
-    return replace(scene, faces=faces, regions=regions, **tables)
-
-
-def _targets(
-    rng: np.random.Generator, scene: Scene, plane: float, visible: np.ndarray, is_inverted: bool
-) -> dict[str, np.ndarray]:
-    """Return what is to be found within the margin of a scene, with depths from `plane`."""
-    cores, loops, inclusions = (getattr(scene, name).copy() for name in TABLES)
-    for table in (cores, loops, inclusions):
-        table[:, : DEPTH + 1] -= (MARGIN, MARGIN, plane)
-    separation = CROSSING_DEPTH * float(np.diff(scene.faces, axis=0).mean())
-    presence, weight, crossing = _drawn(cores, CORE_SIGMA_PX, separation)
-    spots = np.array([_drawn(table, CENTRE_SIGMA_PX, np.inf) for table in (loops, inclusions)])
-    if is_inverted:  # no depth is right
-        cores, loops = cores[:0], loops[:0]
-
-    in_cells = np.s_[:, MARGIN + 2 : -MARGIN : 4, MARGIN + 2 : -MARGIN : 4]
-    cropped = scene.regions[:, MARGIN:-MARGIN, MARGIN:-MARGIN]
-    regions = cropped.reshape(len(cropped), CROP_SHAPE[0] // 4, 4, -1, 4).mean(axis=(2, 4))
-    vacuum, other_grain, _ = regions.clip(0, 1)
+    thickness = scenes["faces"].diff(dim=1).mean(dim=(1, 2, 3))
+    is_near = bernoulli(1 - FAR_PLANE_FRACTION, n_crops)
+    plane = torch.where(is_near, normal(0.45, n_crops), uniform(-2.5, 2.5, n_crops))
+    plane *= (thickness / 1.5).clamp(0.4, 1)
+    features, settings = network_input(fields, plane, _stated_optics(scenes["optics"], inversion))
     return {
-        "presence": presence * visible,  # outside the scan the network must find nothing
-        "weight": weight,
-        "crossing": crossing,
-        "samples": _samples(rng, cores, visible, N_SAMPLES),
-        "centres": spots[:, 0] * visible,
-        "centre_weights": spots[:, 1],
-        "loops": _samples(rng, loops.repeat(SAMPLES_PER_LOOP, axis=0), visible, N_LOOP_SAMPLES),
-        "faces": scene.faces[in_cells] - plane,
-        "has_faces": (1 - vacuum - other_grain).clip(0) * (not is_inverted),
-        "regions": regions.clip(0, 1),
-        "has_regions": np.ones_like(regions) * visible[2::4, 2::4],
-        "inverted": np.array(is_inverted),
+        "features": features,
+        "settings": settings + normal(SETTINGS_NOISE, *settings.shape),
+        **targets(scenes, plane, inside, vacuum, is_amorphous, is_inverted),
     }
 
 
-def _drawn(table: np.ndarray, sigma: float, min_separation: float) -> np.ndarray:
-    """Return the presence (H, W) of some points, its weight, and the presence of a second line."""
-    presence, strength, crossing = np.zeros((3, *CROP_SHAPE), np.float32)
-    _draw_cores(table, sigma, min_separation, presence, strength, crossing)
-    # Next to a faint line, the network is not held to much.
-    faintness = (1 - strength / np.maximum(presence, 1e-6)) * np.minimum(4 * presence, 1)
-    return np.array([presence, 1 - faintness, crossing])
+def _reframed(scenes: Scenes, is_inverted: Tensor) -> tuple[Scenes, Tensor]:
+    """Return scenes as scans of another step, place and mirror show them, and where those end.
 
-
-def magnify_scene(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarray]:
-    """Return a scene as a scan of another step and place shows it, and where that scan ends.
-
-    The edges (4, 3) are normals and distances from the middle, px. Each row of views also gets
-    another brightness and contrast: otherwise the network knows each specimen, and where it lies.
+    The edges (B, 4, 3) are normals and distances from the middle, px. The `views` keep their
+    order; `source` says which of them each view of the new scene is.
     """
-    zoom, size = log_uniform(rng, *ZOOMS), np.array(SCENE_SHAPE[::-1])
-    slack = max(zoom - 1, 0) * size / 2 + MARGIN + MAX_OVERHANG_PX
-    offset, middle = rng.uniform(-slack, slack), (size - 1) / 2
-    right, down = (
-        _resampling((np.arange(n) - centre - shift) / zoom + centre)
-        for n, centre, shift in zip(size, middle, offset, strict=True)
+    n_crops, side = scenes["views"].shape[:2]
+    zoom = log_uniform(*ZOOMS, n_crops, 1)
+    signs = 1 - 2 * bernoulli(0.5, n_crops, 2).float()
+    slack = (zoom - 1).clamp(min=0) * side / 2 + MARGIN + MAX_OVERHANG_PX
+    offset = uniform(-1, 1, n_crops, 2) * slack
+    right, down = _resampling(side, signs * zoom, offset).unbind(dim=1)
+    result = {"views": transformed(down.half(), scenes["views"], right.mT.half())}
+    for name in ("faces", "regions"):
+        result[name] = down[:, None] @ scenes[name] @ right.mT[:, None]
+    result["faces"] *= zoom[..., None, None]
+    result["regions"].clamp_(0, 1)
+    result["optics"] = scenes["optics"].clone()
+    result["optics"][:, :1] /= zoom  # the step
+    result["optics"][:, 2:4] *= zoom  # the shifts by defocus and by the lens
+
+    # Mirrors reverse the order of the views, and so does a rotation that is wrong by 180 degrees.
+    is_reversed = (signs < 0) ^ is_inverted[:, None]
+    source = arange(N_VIEWS).long().view(1, N_ROWS, N_COLUMNS)
+    source = torch.where(is_reversed[:, 0, None, None], source.flip(2), source)
+    source = torch.where(is_reversed[:, 1, None, None], source.flip(1), source).flatten(1)
+    result["source"] = source.float()
+    for name in ("area", "levels"):
+        result[name] = scenes[name].gather(1, source)
+    for name in ("incidence", "shifts"):
+        result[name] = scenes[name].take_along_dim(source[..., None], dim=1) * signs[:, None]
+    result["shifts"] *= zoom[..., None]
+
+    middle = (side - 1) / 2
+    for name in TABLE_ROWS:
+        table = result[name] = scenes[name].clone()
+        table[..., :2] = (zoom * signs)[:, None] * (table[..., :2] - middle) + middle
+        table[..., :2] += offset[:, None]
+        table[..., DEPTH] *= zoom
+        table[..., TANGENT][..., :2] *= signs[:, None]
+    result["loops"][..., DIAMETER] *= zoom
+    # A mirror reverses the circuit about a line, and that along y also the direction of g.
+    result["cores"][..., SIGN] *= signs[:, :1]
+
+    normals = zoom.new_tensor([[1, 0], [-1, 0], [0, 1], [0, -1]])
+    distances = zoom * side / 2 + offset @ normals.T
+    return result, torch.cat([normals.expand(n_crops, -1, -1), distances[..., None]], dim=2)
+
+
+def _resampling(side: int, scale: Tensor, offset: Tensor) -> Tensor:
+    """Return the matrices (B, 2, side, side) that scale x and y about the middle, and move them."""
+    middle = (side - 1) / 2
+    positions = (arange(side) - middle - offset[..., None]) / scale[..., None] + middle
+    distance = positions.clamp(0, side - 1)[..., None] - arange(side)
+    window = (distance / ZOOM_RADIUS_PX).sinc() * (distance.abs() < ZOOM_RADIUS_PX)
+    weights = distance.sinc() * window
+    return weights / weights.sum(dim=-1, keepdim=True)
+
+
+def _rotated_edges(n_crops: int, side: int) -> Tensor:
+    """Return the edges (B, 4, 3) of rotated scans; most are out of sight."""
+    angles = uniform(0, 2 * math.pi, n_crops, 1) + math.pi / 2 * arange(4)
+    is_in_sight = uniform(0, 1, n_crops, 1) < angles.new_tensor(EDGE_FRACTIONS)
+    distances = side * torch.where(is_in_sight, uniform(*EDGE_DISTANCES, n_crops, 4), 10)
+    return torch.stack([angles.cos(), angles.sin(), distances], dim=2)
+
+
+def scanned_spans(edges: Tensor, shifts: Tensor, side: int) -> Tensor:
+    """Return the first and the last x (B, H, n, 2) within edges, in views with shifts (B, n, 2)."""
+    middle = (side - 1) / 2
+    normal_x, normal_y, distance = edges[:, None, None].unbind(dim=-1)
+    normal_x = torch.where(normal_x.abs() < 1e-6, 1e-6, normal_x)
+    y = (arange(side) - middle)[:, None, None] - shifts[:, None, :, 1:]
+    x = middle + shifts[:, None, :, :1] + (distance - normal_y * y) / normal_x
+    first = torch.where(normal_x < 0, x, -1).amax(dim=-1)
+    last = torch.where(normal_x > 0, x, side).amin(dim=-1)
+    return torch.stack([first, last], dim=-1)
+
+
+def _recorded_views(incidence: Tensor) -> Tensor:
+    """Return which views (B, N_VIEWS) neither dead pixels nor a gap or a beam stop have taken."""
+    n_crops = len(incidence)
+    angle = uniform(0, math.pi, n_crops, 1) * bernoulli(0.6, n_crops, 1)
+    across_gap = incidence[..., 0] * angle.sin() + incidence[..., 1] * angle.cos()
+    from_gap = (across_gap - uniform(-0.4, 0.4, n_crops, 1)).abs()
+    is_in_gap = bernoulli(GAP_FRACTION, n_crops, 1) & (from_gap < uniform(0.03, 0.1, n_crops, 1))
+    from_stop = (incidence - normal(0.1, n_crops, 1, 2)).norm(dim=2)
+    has_stop = bernoulli(BEAM_STOP_FRACTION, n_crops, 1)
+    is_stopped = has_stop & (from_stop < uniform(0.15, 0.45, n_crops, 1))
+    return ~(is_in_gap | is_stopped | bernoulli(DEAD_FRACTION, n_crops, N_VIEWS))
+
+
+def _expose(
+    scenes: Scenes,
+    counts: Tensor,
+    inside: Tensor,
+    is_amorphous: Tensor,
+    overlays: Overlays,
+    noise: Tensor,
+) -> tuple[Tensor, Tensor]:
+    """Return views with textures, holes and noise, and which pixels (B, H, W) are in a hole."""
+    n_crops, side = inside.shape[:2]
+    gain, offset = _random_gains(scenes, is_amorphous)
+    variance = torch.where(counts > 0, 1 / counts, 0)
+    layers, layer_depths, layer_gains = _random_layers(scenes, is_amorphous, len(overlays.textures))
+    of_views = torch.stack([scenes["source"], gain, offset, variance], dim=-1)
+    exposures = torch.cat([of_views, scenes["incidence"], layer_gains], dim=-1)
+
+    has_hole = bernoulli(HOLE_FRACTION, n_crops)
+    hole = integers(len(overlays.holes), n_crops)
+    noise_starts = len(noise), N_ROWS + 1, N_COLUMNS + 1, NOISE_SLACK_PX + 1, NOISE_SLACK_PX + 1
+    crops = torch.column_stack(  # a `Crop` of kernels.cu in each row
+        [
+            layers,
+            layer_depths,
+            torch.where(has_hole, hole, -1),
+            normal(0.5, n_crops),  # depth of the hole's edge
+            uniform(1.2, 3, n_crops),  # brightness of the vacuum
+            torch.where(bernoulli(X_RAY_FRACTION, n_crops), uniform(1.2, 2, n_crops), 1),
+            2 * integers(2, n_crops) - 1,  # sign of the noise
+            *(integers(count, n_crops) for count in noise_starts),
+        ]
     )
-    level = scene.views.mean(axis=(2, 3), keepdims=True)
-    brightness = rng.lognormal(0, BRIGHTNESS_SCATTER, (len(level), 1, 1, 1)).astype(np.float32)
-    contrast = rng.lognormal(0, CONTRAST_SCATTER, (len(level), 1, 1, 1)).astype(np.float32)
-    contrast *= log_uniform(rng, *CONTRAST_FACTORS)
-    views = down @ (scene.views.reshape(-1, size[0]) @ right.T).reshape(scene.views.shape)
-    views *= brightness * contrast
-    views += brightness * (1 - contrast) * level
-
-    tables = {name: getattr(scene, name).copy() for name in TABLES}
-    for table in tables.values():
-        table[:, :2] = zoom * (table[:, :2] - middle) + middle + offset
-        table[:, DEPTH] *= zoom
-    tables["loops"][:, DIAMETER] *= zoom
-    scaled = {name: zoom * getattr(scene, name) for name in ("shifts", "defocus", "spherical")}
-    maps = {"faces": zoom * down @ scene.faces @ right.T, "regions": down @ scene.regions @ right.T}
-    normals = np.array([[1.0, 0], [-1, 0], [0, 1], [0, -1]])
-    edges = np.column_stack([normals, np.abs(normals) @ (zoom * size / 2) + normals @ offset])
-    return replace(scene, views=views, step=scene.step / zoom, **tables, **scaled, **maps), edges
+    views = torch.empty_like(scenes["views"])
+    inputs = scenes["views"], exposures, crops, overlays.textures, overlays.holes, noise, inside
+    launch("expose", side, views.numel() // PIXELS_PER_THREAD, *inputs, views)
+    middle = slice((TEXTURE_SIDE_PX - side) // 2, (TEXTURE_SIDE_PX + side) // 2)
+    return views, (overlays.holes[hole.long(), middle, middle] > 0.5) & has_hole[:, None, None]
 
 
-def _resampling(positions: np.ndarray) -> np.ndarray:
-    """Return the matrix that interpolates as many pixels as there are `positions` at them."""
-    distance = positions.clip(0, len(positions) - 1)[:, None] - np.arange(len(positions))
-    weights = np.sinc(distance) * np.sinc(distance / 3) * (np.abs(distance) < 3)
-    return (weights / weights.sum(axis=1, keepdims=True)).astype(np.float32)
+def _random_gains(scenes: Scenes, is_amorphous: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the gain and offset (B, N_VIEWS) that vary the brightness and contrast of rows."""
+    n_crops, levels = len(is_amorphous), scenes["levels"]
+    is_one_crystal = scenes["regions"][:, :FAULT].amax(dim=(1, 2, 3)) < 0.1
+    is_levelled = bernoulli(LEVELLED_FRACTION, n_crops) & is_one_crystal
+    brightness = normal(BRIGHTNESS_SCATTER, n_crops, N_ROWS).exp()
+    brightness = brightness.repeat_interleave(N_COLUMNS, dim=1)
+    brightness /= torch.where(is_levelled[:, None], levels.clamp(min=0.01), 1)
+    contrast = (normal(CONTRAST_SCATTER, n_crops, N_ROWS) * uniform(0.2, 1.2, n_crops, 1)).exp()
+    contrast = contrast.repeat_interleave(N_COLUMNS, dim=1)
+    contrast *= log_uniform(*CONTRAST_FACTORS, n_crops, 1)
+    gain = brightness * contrast * ~is_amorphous[:, None]
+    offset = gain + brightness * (1 - contrast) * levels  # the pool keeps the views minus 1
+    return gain, torch.where(is_amorphous[:, None], 1, offset)
 
 
-def _amorphous(scene: Scene) -> Scene:
-    """Return a scene without its crystal."""
-    tables = {name: getattr(scene, name)[:0] for name in TABLES}
-    return replace(scene, views=np.ones_like(scene.views), regions=0 * scene.regions, **tables)
+def _random_layers(
+    scenes: Scenes, is_amorphous: Tensor, n_textures: int
+) -> tuple[Tensor, Tensor, Tensor]:
+    """Return the numbers (B, 2) of two textures or -1, their depths, and their gain by view."""
+    n_crops, incidence = len(is_amorphous), scenes["incidence"]
+    is_textured = is_amorphous | bernoulli(TEXTURED_FRACTION, n_crops)
+    has_layer = is_textured[:, None] & (arange(2) <= integers(2, n_crops, 1))
+    numbers = torch.where(has_layer, integers(n_textures, n_crops, 2), -1)
+    faces = scenes["faces"].mean(dim=(2, 3))
+    depths = torch.where(bernoulli(0.5, n_crops, 1), faces, faces.flip(1))
+    depths *= torch.where(bernoulli(0.4, n_crops, 2), uniform(0, 1.2, n_crops, 2), 1)
+    on_crystal = log_uniform(0.015, 0.25, n_crops, 2)
+    contrast = torch.where(is_amorphous[:, None], log_uniform(0.02, 0.5, n_crops, 2), on_crystal)
+
+    # Absorption and scattering depend a little on the direction, but not on the Bragg condition.
+    gains = 1 + (incidence[..., None] * normal(0.2, n_crops, 1, 2, 2)).sum(dim=2)
+    gains += uniform(-0.6, 0.3, n_crops, 1, 2) * (incidence**2).sum(dim=2, keepdim=True)
+    by_row = normal(1, n_crops, N_ROWS, 2) * uniform(0, 0.08, n_crops, 1, 2)
+    gains += by_row.repeat_interleave(N_COLUMNS, dim=1)
+    return numbers, depths, gains * contrast[:, None]
 
 
-def disturb_scene(
-    rng: np.random.Generator, scene: Scene, is_amorphous: bool, pictures: Path | None
-) -> Scene:
-    """Return a scene with what else a specimen may show."""
-    if is_amorphous:
-        scene = _amorphous(scene)
-    views, incidence = torch.from_numpy(scene.views), torch.from_numpy(scene.incidence)
-    if scene.regions[:FAULT].max() < 0.1 and rng.random() < LEVELLED_FRACTION:
-        views = views / views.mean(dim=(2, 3), keepdim=True)
-    n_layers = 1 + rng.integers(2) if is_amorphous or rng.random() < 0.2 else 0
-    for face in rng.permutation(scene.faces.mean(axis=(1, 2)))[:n_layers]:
-        depth = face * (rng.uniform(0, 1.2) if rng.random() < 0.4 else 1)
-        contrast = log_uniform(rng, 0.02, 0.5) if is_amorphous else log_uniform(rng, 0.015, 0.25)
-        views = textured(rng, views, incidence, float(depth), contrast, pictures)
-    if rng.random() < HOLE_FRACTION:
-        views, vacuum = with_hole(rng, views, incidence)
-        scene = _with_labels_of_hole(scene, vacuum)
-    if rng.random() < 0.1:  # hits of X-rays that were too weak to be noticed
-        hits = tuple(rng.integers(size, size=30) for size in views.shape)
-        views[hits] *= rng.uniform(1.2, 2.0)
-    return replace(scene, views=views.numpy())
-
-
-def _with_labels_of_hole(scene: Scene, vacuum: np.ndarray) -> Scene:
-    tables = {}
-    for name in TABLES:
-        table = getattr(scene, name)
-        x, y = np.rint(table[:, :2]).astype(int).clip(0, np.subtract(SCENE_SHAPE[::-1], 1)).T
-        tables[name] = table[~vacuum[y, x]]
-    regions = np.where(vacuum, np.reshape([1, 0, 0], (-1, 1, 1)), scene.regions)
-    return replace(scene, regions=regions, **tables)
-
-
-def _recorded_views(rng: np.random.Generator, incidence: np.ndarray) -> np.ndarray:
-    """Return which views (R, C) neither dead pixels nor a gap or a beam stop have taken."""
-    recorded = rng.random(incidence.shape[:2]) > 0.01
-    if rng.random() < 0.06:
-        angle = rng.uniform(0, np.pi) if rng.random() < 0.6 else 0.0
-        from_gap = incidence @ (np.sin(angle), np.cos(angle)) - rng.uniform(-0.4, 0.4)
-        recorded &= np.abs(from_gap) > rng.uniform(0.03, 0.1)
-    if rng.random() < 0.04:
-        from_stop = np.linalg.norm(incidence - rng.normal(0, 0.1, 2), axis=-1)
-        recorded &= from_stop > rng.uniform(0.15, 0.45)
-    return recorded
-
-
-def _samples(
-    rng: np.random.Generator, cores: np.ndarray, visible: np.ndarray, count: int
-) -> np.ndarray:
-    """Return `count` pixels of the visible cores; together they weigh as much as all cores."""
-    cores = cores.copy()
-    cores[:, :2] = np.rint(cores[:, :2] + rng.normal(0, SAMPLE_SIGMA_PX, (len(cores), 2)))
-    cores = cores[((cores[:, :2] >= 0) & (cores[:, :2] < CROP_SHAPE[::-1])).all(axis=1)]
-    x, y = cores[:, :2].astype(int).T
-    cores = cores[visible[y, x]]
-    chosen = rng.permutation(cores)[:count]
-    chosen[:, WEIGHT] *= len(cores) / max(len(chosen), 1)
-    return np.pad(chosen, ((0, count - len(chosen)), (0, 0))).astype(np.float32)
-
-
-@cache
-def _noise_banks() -> list[torch.Tensor]:
-    """Unit noise as views have it: white, and as interpolation and shared pixels smooth it."""
-    generator = torch.Generator().manual_seed(0)
-    banks = []
-    for sigma, shared in ((0.3, 0.1), (0.42, 0.15), (0.42, 0.3), (0.48, 0.2)):
-        white = torch.randn(2 * N_ROWS, 2 * N_COLUMNS, 104, 128, generator=generator)
-        noise = blurred(white, sigma)
-        noise = noise + shared * (noise.roll(1, 0) + noise.roll(-1, 0))
-        banks.append(noise / noise.std())
-    return banks
-
-
-def _with_noise(
-    rng: np.random.Generator, views: torch.Tensor, area: np.ndarray
-) -> tuple[torch.Tensor, torch.Tensor]:
-    """Return views with counting noise, and its inverse variance as roughly as it is measured."""
-    dose = log_uniform(rng, *(USUAL_DOSES if rng.random() < 0.65 else ALL_DOSES))
-    counts = torch.from_numpy(dose * area / TRIANGLE_VARIANCE).float()
-    bank = _noise_banks()[rng.integers(len(_noise_banks()))]
-    starts = [rng.integers(a - b + 1) for a, b in zip(bank.shape, views.shape, strict=True)]
-    noise = bank[tuple(slice(a, a + n) for a, n in zip(starts, views.shape, strict=True))]
-    views = views.clamp(min=0.01)  # interpolation undershoots next to dark particles
-    variance = torch.where(counts > 0, 1 / counts, 0.0)[..., None, None] * views
-    noisy = torch.addcmul(views, noise, variance.sqrt_())
-    return noisy, counts * views.mean(dim=(2, 3)) * rng.lognormal(0, 0.15)
-
-
-def _rotated_edges(rng: np.random.Generator) -> np.ndarray:
-    """Return the normal and the distance from the middle (n, 3) of some edges of a rotated scan."""
-    first = rng.uniform(0, 2 * np.pi)
-    angles = first + np.pi / 2 * np.arange(rng.choice([0, 1, 2, 4], p=[0.55, 0.2, 0.15, 0.1]))
-    return np.column_stack([np.cos(angles), np.sin(angles), rng.uniform(24, 46, len(angles))])
-
-
-@compiled(fastmath=True)
-def clear_beyond(images, edges, shifts):
-    """Set images (n, H, W) to 0 beyond the edges of the scan, which each has moved by its shift."""
-    _, height, width = images.shape
-    for n in range(len(images)):
-        centre_x, centre_y = (width - 1) / 2 + shifts[n, 0], (height - 1) / 2 + shifts[n, 1]
-        for y in range(height):
-            first, last = 0.0, float(width)
-            for edge in range(len(edges)):
-                normal_x = edges[edge, 0] + 1e-9
-                x = centre_x + (edges[edge, 2] - edges[edge, 1] * (y - centre_y)) / normal_x
-                first, last = (first, min(last, x)) if normal_x > 0 else (max(first, x), last)
-            row = images[n, y]
-            for column in range(int(min(np.ceil(first), width))):
-                row[column] = 0
-            for column in range(int(max(np.ceil(last), 0)), width):
-                row[column] = 0
-
-
-@compiled(fastmath=True)
-def _draw_cores(cores, sigma, min_separation, presence, strength, crossing):
-    """Draw Gaussian tubes about cores: all, weighted, and those behind or before the nearest."""
-    height, width = presence.shape
-    nearest = np.zeros(presence.shape, np.int64)
-    profile = np.exp(-0.5 * np.arange(0, 40, 1 / 32) / sigma**2)  # by squared distance
-    for is_second_pass in (False, True):
-        for point in range(len(cores)):
-            x0, y0, weight = cores[point, 0], cores[point, 1], cores[point, WEIGHT]
-            for y in range(max(int(y0) - 3, 0), min(int(y0) + 4, height)):
-                for x in range(max(int(x0) - 3, 0), min(int(x0) + 4, width)):
-                    tube = profile[int(32 * ((x - x0) ** 2 + (y - y0) ** 2))]
-                    if not is_second_pass:
-                        if tube > presence[y, x]:
-                            presence[y, x], nearest[y, x] = tube, point
-                        strength[y, x] = max(strength[y, x], weight * tube)
-                        continue
-                    other = nearest[y, x]
-                    is_apart = abs(cores[other, DEPTH] - cores[point, DEPTH]) > min_separation
-                    if is_apart and cores[other, LINE] != cores[point, LINE]:
-                        both = weight * cores[other, WEIGHT] * tube / presence[y, x]
-                        crossing[y, x] = max(crossing[y, x], min(both, 1.0))
+def _stated_optics(optics: Tensor, inversion: Tensor) -> Tensor:
+    """Return what a user and the calibration would tell the network, with their gaps and errors."""
+    n_crops = len(optics)
+    step, angle, defocus, spherical, voltage, band_width = optics.unbind(dim=1)
+    band_error = normal(1, n_crops) * torch.where(bernoulli(0.9, n_crops), *BAND_WIDTH_ERRORS)
+    # The disc of a small probe often lacks the edges of the band.
+    has_band = uniform(0, 1, n_crops) > torch.where(angle < 20, 0.35, 0.1)
+    return torch.column_stack(
+        [
+            step * bernoulli(0.95, n_crops),
+            angle,
+            inversion * defocus,
+            inversion * spherical,
+            voltage * bernoulli(0.8, n_crops),
+            band_width * band_error.exp() * has_band,
+        ]
+    )

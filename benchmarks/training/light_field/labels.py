@@ -9,6 +9,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
+from benchmarks.training.light_field.conditions import Conditions
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimens.boundaries import grain_of
@@ -30,6 +31,25 @@ MIN_TRACED_LOOP_PX, MAX_SMALL_LOOP_PX = 8.0, 11.0
 BORDER_PX = 3  # around the field, in which labels are kept
 MIN_FOIL_NM = 8.0  # a thinner wedge is partly counted as vacuum
 N_DEPTH_SAMPLES = 12  # at which a column is asked for its grain
+
+
+def apparent_labels(
+    conditions: Conditions, shape: tuple[int, int]
+) -> tuple[list[np.ndarray], np.ndarray, np.ndarray]:
+    """Return the cores of each line, the loops and the faces (2, H, W), as the views show them."""
+    foil, step, cone = conditions.foil, conditions.step, conditions.cone
+    cores = core_labels(foil, step, cone)
+    loops = loop_labels(foil, step, cone)
+    for table in (*cores, loops):
+        table[:, DEPTH] += conditions.apparent_shift
+    if conditions.contrast == "drawn":
+        for line in cores:  # all show alike, and none has a side
+            line[:, WEIGHT] = 1
+            line[:, SIGN] = 0
+        loops = loops[:0]
+    y, x = step * np.indices(shape)
+    faces = (np.array(foil.faces_at(x, y)) - foil.specimen.thickness / 2) * cone / step
+    return cores, loops, faces + conditions.apparent_shift
 
 
 def core_labels(foil: PreparedFoil, step: float, cone: float) -> list[np.ndarray]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import torch
 from torch.nn import functional
 
@@ -34,20 +36,32 @@ def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
     """Return the weighted `loss`, its parts, and the fraction of cores at the `right` depth."""
     reading = network(batch["features"], batch["settings"])
     with torch.autocast(batch["features"].device.type, enabled=False):
-        if "free_offset" in batch:
-            batch = _with_common_offset(reading, batch)
+        batch = _with_common_offset(reading, batch)
         parts = _image_losses(reading, batch) | _line_losses(reading, batch)
         parts |= _foil_losses(reading, batch) | _spot_losses(reading, batch)
     weighted = [weight * parts[name] for name, weight in LOSS_WEIGHTS.items()]
     return {"loss": torch.stack(weighted).sum(), **parts}
 
 
+def validation_losses(network: torch.nn.Module, batches: Sequence[Batch]) -> dict[str, float]:
+    """Return the mean of each part of the loss, on batches of specimens that are not trained on."""
+    device = next(network.parameters()).device
+    losses = [
+        loss(network, {name: tensor.to(device) for name, tensor in batch.items()})
+        for batch in batches
+    ]
+    return {
+        f"other_{name}": torch.stack([parts[name] for parts in losses]).mean().item()
+        for name in losses[0]
+    }
+
+
 @torch.no_grad()
 def _with_common_offset(reading: Reading, batch: Batch) -> Batch:
     """Return a batch whose true depths follow the fraction `free_offset` of each crop's mean error.
 
-    Segments tell differences of depth much better than the distance from the focus. As an error of
-    each pixel, that distance would teach vague depths.
+    Segments and small probes tell differences of depth much better than the distance from the
+    focus. As an error of each pixel, that distance would teach vague depths.
     """
     samples, loops = batch["samples"].clone(), batch["loops"].clone()
     mixture = Mixture.of(_at_samples(reading.pixels, samples))

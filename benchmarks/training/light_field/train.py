@@ -1,255 +1,194 @@
-"""Train the network that finds the cores of dislocations in a light field."""
+"""Train the network that finds the cores of dislocations in a light field.
+
+Processes draw the specimens. The device simulates their views, keeps the latest in a pool, and
+makes the batches. A real training needs a CUDA card; a processor takes a few small steps.
+"""
 
 from __future__ import annotations
 
-import json
-import multiprocessing
-import os
-from collections.abc import Callable
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-import numba
 import numpy as np
 import torch
+from torch import Tensor
 
 from benchmarks.training.config import EngineSettings, save_config
-from benchmarks.training.engine import (
-    CHECKPOINT,
-    TrainingResult,
-    check_folder,
-    load_state,
-    train,
+from benchmarks.training.engine import TrainingResult, check_folder, load_state, prepared, train
+from benchmarks.training.light_field.crops import (
+    TEXTURE_SIDE_PX,
+    Overlays,
+    draw_noise,
+    random_crops,
 )
-from benchmarks.training.light_field.crops import Crops, random_crop, stacked
-from benchmarks.training.light_field.losses import loss
-from benchmarks.training.light_field.scenes import SCENE_VERSION, render_disc_scene
-from benchmarks.training.light_field.segment_crops import random_segment_crop
-from benchmarks.training.light_field.store import SceneStore
+from benchmarks.training.light_field.draws import arange, uniform
+from benchmarks.training.light_field.kernels import compiled_kernels
+from benchmarks.training.light_field.losses import loss, validation_losses
+from benchmarks.training.light_field.rendering import ScenePool
+from benchmarks.training.light_field.scenes import Scene, random_scene
 from benchmarks.training.muon import Muon
 from benchmarks.training.stored_configs import load_config
-from benchmarks.training.winograd import use_winograd
-from hyperspy_stereo.engines.light_field.features import N_SETTINGS
-from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
-from hyperspy_stereo.engines.light_field.segments.rows import N_SEGMENT_SETTINGS
-from hyperspy_stereo.weights.weight_files import load_weights, read_info, restore
+from hyperspy_stereo.engines.light_field.line_net import STRIDE, LineNet
+from hyperspy_stereo.weights.weight_files import check_target, load_weights, restore, save_weights
 
-VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
-VALIDATION_BATCH = 8
-GROWING_FRACTION = 0.8  # of a further leg, during which specimens are added
-NEW_INPUT_RATE = 5.0  # relative; at that rate the other layers would forget what lines look like
-SIMULATOR_NICENESS = 10  # so that it leaves the core to the training that it works ahead of
+WEIGHTS = "weights.safetensors"  # in the folder of a run
+# The first number of a seed says what it is for.
+VALIDATION_SEEDS, TRAINING_SEEDS, CROP_SEEDS, NOISE_SEEDS = 0, 2, 3, 4
+CROPS_PER_VALIDATION_SPECIMEN = 3
+STEPS_PER_NOISE = 1000  # after which the noise that crops are cut from is drawn anew
+MIN_SIDE_PX = 32
 
 
 @dataclass(frozen=True)
 class LightFieldConfig:
     """Settings for training the network of the light field.
 
-    A training has legs. Each has specimens of its own, and needs nothing of the one before but its
-    ``best.safetensors``. The learning rate is constant, and falls in the last leg.
-
     Attributes
     ----------
     engine : EngineSettings
-        The rates, and the length of the first leg.
-    widths : tuple of int
-        Channels at 1/2, 1/4 and 1/8 of the resolution.
+        The length and the rates. Its `workers` draw specimens, and its `seed` chooses them.
+    widths, blocks : tuple of int
+        Channels and residual blocks of the `LineNet`.
+    side : int
+        Side of a scene, px. A crop has 8 px less.
     batch : int
         Crops in each step.
-    first_specimens, specimens_per_step, specimens : int, float, int
-        Specimens that each leg begins with; how their number grows in the first leg, and where it
-        ends. Most are simulated while training runs.
-    further_steps, further_specimens : tuple of int
-        Steps of each further leg, and the specimens of all legs up to its end. More may be added
-        when a training is resumed.
-    n_reviewing_legs : int
-        So many of the last legs also draw on the specimens of all earlier ones, which are simulated
-        again if they were not kept. On its own few, a leg begins by overfitting.
+    first_specimens, specimens_per_step : int
+        Specimens that training begins with, and those that each step adds.
+    pool : int
+        Number of the latest specimens that crops are drawn from; one of 104 px takes 3.2 MB.
+    textures : int
+        Number of the computed textures that are laid on the foils.
     validation_specimens : int
         Other specimens, on which the loss is watched.
     start : str
         Name or file of weights to begin with; by default the network begins untrained.
-        The specimens follow on those that these weights have seen.
-    segments : bool
-        Whether the network learns to read segmented detectors, instead of whole light fields.
     """
 
     engine: EngineSettings
-    widths: tuple[int, ...] = (80, 128, 128)
-    batch: int = 8
-    first_specimens: int = 750
-    specimens_per_step: float = 0.35
-    specimens: int = 1100
-    further_steps: tuple[int, ...] = ()
-    further_specimens: tuple[int, ...] = ()
-    n_reviewing_legs: int = 0
-    validation_specimens: int = 64
+    widths: tuple[int, int, int] = (128, 192, 192)
+    blocks: tuple[int, int, int] = (3, 4, 3)
+    side: int = 104
+    batch: int = 128
+    first_specimens: int = 4000
+    specimens_per_step: int = 3
+    pool: int = 30_000
+    textures: int = 2048
+    validation_specimens: int = 512
     start: str = ""
-    segments: bool = False
 
     def __post_init__(self) -> None:
-        if len(self.further_steps) != len(self.further_specimens):
+        if self.side % STRIDE or not MIN_SIDE_PX <= self.side <= TEXTURE_SIDE_PX:
             raise ValueError(
-                f"further_steps has {len(self.further_steps)} numbers, and further_specimens "
-                f"{len(self.further_specimens)}: give one of each for every further leg."
+                f"side is {self.side}, but must be a multiple of {STRIDE} from {MIN_SIDE_PX} to "
+                f"{TEXTURE_SIDE_PX}."
             )
+        for name in ("batch", "first_specimens", "pool", "textures", "validation_specimens"):
+            if getattr(self, name) <= 0:
+                raise ValueError(f"{name} is {getattr(self, name)}, but must be above 0.")
+        if self.specimens_per_step < 0:
+            raise ValueError(
+                f"specimens_per_step is {self.specimens_per_step}, but must be 0 or more."
+            )
+
+    def count_specimens(self, step: int) -> int:
+        """Return how many specimens have been drawn for a step; the first step is 0."""
+        return self.first_specimens + self.specimens_per_step * step
 
 
 def build(config: LightFieldConfig) -> LineNet:
     """Return the network as training begins with it."""
     torch.manual_seed(config.engine.seed)
-    network = LineNet(config.widths, N_SEGMENT_SETTINGS if config.segments else N_SETTINGS)
+    network = LineNet(config.widths, blocks=config.blocks)
     if config.start:
-        state, info = load_weights(config.start, "light_field")
-        trained = trained_network(state, info["architecture"], config.start)
-        restore(network, network.completed(trained.state_dict()), config.start)
+        state, _ = load_weights(config.start, "light_field")
+        restore(network, state, config.start)
     return network
 
 
-@dataclass(frozen=True)
-class Leg:
-    """One part of a training."""
-
-    folder: Path
-    engine: EngineSettings
-    seeds: range  # of its specimens
-    specimens_per_step: float
-    earlier_seeds: range = range(0)  # of other legs' specimens that it draws on
-
-    @property
-    def steps_done(self) -> int:
-        """Steps of its checkpoint; where only its weights were kept, of those."""
-        if (self.folder / CHECKPOINT).exists():
-            return int(json.loads((self.folder / CHECKPOINT).read_text(encoding="utf-8"))["step"])
-        return int(load_state(self.weights)[1]["step"]) if self.weights.exists() else 0
-
-    @property
-    def weights(self) -> Path:
-        """The file of its best averaged weights."""
-        return self.folder / "best.safetensors"
-
-
-def legs_of(config: LightFieldConfig, out: str | Path) -> list[Leg]:
-    """Return the legs of a training: the first in `out`, the others in folders within it."""
-    lengths = config.engine.steps, *config.further_steps
-    totals = config.specimens, *config.further_specimens
-    first_seed = start = _first_seed(config.start, config.segments)
-    legs: list[Leg] = []
-    for number, (steps, total) in enumerate(zip(lengths, totals, strict=True)):
-        # A leg that adds no specimens takes those of the one before.
-        seeds = range(start, first_seed + total) or legs[-1].seeds
-        start = seeds.stop
-        growth = max(len(seeds) - config.first_specimens, 0) / (GROWING_FRACTION * steps)
-        engine = replace(config.engine, steps=steps, seed=config.engine.seed + number)
-        if number < len(lengths) - 1:
-            engine = replace(engine, final_share=1.0)
-        if number == 0:
-            legs.append(Leg(Path(out), engine, seeds, config.specimens_per_step))
-        else:
-            is_reviewing = number >= len(lengths) - config.n_reviewing_legs
-            earlier = range(first_seed, seeds.start) if is_reviewing else range(0)
-            legs.append(Leg(Path(out) / f"run_{number + 1}", engine, seeds, growth, earlier))
-    return legs
-
-
-def _first_seed(start: str, of_segments: bool) -> int:
-    """Return the first seed of this version of the scenes that some weights have not seen."""
-    info = read_info(start, "light_field") if start else {}
-    if of_segments != ("settings" in info.get("architecture", {})):  # their scenes are others
-        return 0
-    training = info.get("training", {})
-    return training["next_seed"] if training.get("scene_version") == SCENE_VERSION else 0
-
-
-def run(
-    config_path: str | Path,
-    out: str | Path,
-    resume: bool = False,
-    data: str | Path = "training_data",
-    textures: str | Path | None = None,
-) -> TrainingResult:
-    """Simulate the missing specimens in a second process, and train; see `engine.train`.
-
-    A training is resumed in the last leg that was begun.
-    """
+def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
+    """Train, and leave weights for ``reconstruct(weights=...)`` in `out`; see `engine.train`."""
     config = load_config(config_path, LightFieldConfig)
+    out = Path(out)
     check_folder(config, out, resume)
-    save_config(config, Path(out) / "config.json")
-    store, draw_crop = SceneStore(Path(data) / "light_field"), random_crop
-    if config.segments:
-        store = SceneStore(Path(data) / "segments", render_disc_scene)
-        draw_crop = random_segment_crop
+    check_target(out / WEIGHTS, "light_field")
     network = build(config)
-    use_winograd(network)
-    pictures = None if textures is None else Path(textures)
-    legs = legs_of(config, out)
-    first = _leg_to_resume(legs) if resume else 0
-    seeds = [seed for leg in legs[first:] for seed in (*leg.earlier_seeds, *leg.seeds)]
-    with multiprocessing.get_context("spawn").Pool(1, _start_simulator) as pool:
-        pool.map_async(store.draw, seeds, chunksize=1)
-        validation = Validation(store, config.validation_specimens, draw_crop)
-        for number, leg in enumerate(legs[first:], first):
-            is_begun = resume and (leg.folder / CHECKPOINT).exists()
-            if number > 0 and not is_begun:
-                network.load_state_dict(load_state(legs[number - 1].weights)[0])
-            specimens = leg.seeds, config.first_specimens, leg.specimens_per_step
-            crops = Crops(store, config.batch, *specimens, leg.engine.seed, pictures)
-            result = train(
-                network,
-                replace(crops, earlier_seeds=leg.earlier_seeds, draw_crop=draw_crop),
-                loss,
-                leg.engine,
-                leg.folder,
-                validate=validation,
-                resume=is_begun,
-                optimizer=partial(Muon, rate_factors=_rate_factors(network)),
-            )
-            if result.reason != "finished":
-                break
+    compiled_kernels(config.side)  # a missing compiler is reported before anything is drawn
+    save_config(config, out / "config.json")
+    # Backgrounds are sums of many numbers in half precision.
+    torch.backends.cuda.matmul.allow_fp16_reduced_precision_reduction = False
+
+    overlays = Overlays.draw(config.textures)
+    validate = partial(validation_losses, batches=_validation_batches(config, overlays))
+    batches = Batches(config, overlays)
+    settings = replace(config.engine, workers=0)  # only this process has the pool
+    result = train(
+        network, batches, loss, settings, out, validate=validate, resume=resume, optimizer=Muon
+    )
+    if result.best_step:
+        state, _ = load_state(out / "best.safetensors")
+        info = {"name": out.resolve().name, "version": "1", "kind": "light_field"}
+        save_weights(out / WEIGHTS, state, info | {"architecture": network.architecture})
     return result
 
 
-def _rate_factors(network: LineNet) -> dict[torch.Tensor, float]:
-    """Return which parameters learn faster: for segments, the layers whose input is new."""
-    first_layers = [*network.stem.parameters(), *network.settings.parameters()]
-    return dict.fromkeys(first_layers, NEW_INPUT_RATE) if network.reads_segments else {}
+class Batches:
+    """The batch of each step, for steps that follow each other from any first one."""
+
+    def __init__(self, config: LightFieldConfig, overlays: Overlays) -> None:
+        self.config = config
+        self.overlays = overlays
+        self._pool = ScenePool(config.pool)
+        self._scenes: Iterator[tuple[int, Scene]] | None = None
+        self._n_rendered = 0
+        self._noise: Tensor | None = None
+
+    def __call__(self, step: int) -> dict[str, Tensor]:
+        config = self.config
+        n_specimens = config.count_specimens(step)
+        n_kept = min(n_specimens, config.pool)
+        if self._scenes is None:  # a resumed run simulates its pool again
+            numbers = range(n_specimens - n_kept, config.count_specimens(config.engine.steps - 1))
+            self._scenes = _scenes(config, [TRAINING_SEEDS, config.engine.seed], numbers)
+        while self._n_rendered < n_specimens:
+            number, scene = next(self._scenes)
+            self._pool.put(number, scene)
+            self._n_rendered = number + 1
+        if self._noise is None or step % STEPS_PER_NOISE == 0:
+            _seed_torch(NOISE_SEEDS, config.engine.seed, step // STEPS_PER_NOISE)
+            self._noise = draw_noise(config.side)
+
+        _seed_torch(CROP_SEEDS, config.engine.seed, step)
+        # Later specimens are drawn more often, as the earlier ones have had more steps.
+        ranks = (n_kept * uniform(0, 1, config.batch).sqrt()).long().clamp(max=n_kept - 1)
+        scenes = self._pool.take(n_specimens - n_kept + ranks)
+        return random_crops(scenes, self.overlays, self._noise)
 
 
-def _leg_to_resume(legs: list[Leg]) -> int:
-    """Return the number of the leg after the last one that is finished, or of the last leg."""
-    finished = [number for number, leg in enumerate(legs) if leg.steps_done >= leg.engine.steps]
-    return min(max(finished, default=-1) + 1, len(legs) - 1)
+def _validation_batches(config: LightFieldConfig, overlays: Overlays) -> list[dict[str, Tensor]]:
+    """Return fixed crops of specimens that training never sees."""
+    pool = ScenePool(config.validation_specimens)
+    for number, scene in _scenes(config, [VALIDATION_SEEDS], range(pool.capacity)):
+        pool.put(number, scene)
+    _seed_torch(VALIDATION_SEEDS)
+    noise = draw_noise(config.side)
+    numbers = arange(CROPS_PER_VALIDATION_SPECIMEN * pool.capacity).long()
+    return [random_crops(pool.take(part), overlays, noise) for part in numbers.split(config.batch)]
 
 
-def _start_simulator() -> None:
-    numba.set_num_threads(1)
-    torch.set_num_threads(1)
-    if hasattr(os, "nice"):
-        os.nice(SIMULATOR_NICENESS)
+def _scenes(
+    config: LightFieldConfig, seed: list[int], numbers: range
+) -> Iterator[tuple[int, Scene]]:
+    """Return the scenes of some numbers, each with its number, drawn ahead by the workers."""
+    draw = partial(_numbered_scene, seed, config.side)
+    return prepared(draw, numbers.start, replace(config.engine, steps=numbers.stop))
 
 
-class Validation:
-    """The loss on fixed crops of specimens that training never sees."""
+def _numbered_scene(seed: list[int], side: int, number: int) -> tuple[int, Scene]:
+    return number, random_scene([*seed, number], side)
 
-    def __init__(
-        self, store: SceneStore, n_specimens: int, draw_crop: Callable = random_crop
-    ) -> None:
-        seeds = range(VALIDATION_SEED, VALIDATION_SEED + n_specimens)
-        crops = [draw_crop(np.random.default_rng(seed), store.load(seed)) for seed in seeds]
-        self.batches = [
-            stacked(crops[first : first + VALIDATION_BATCH])
-            for first in range(0, len(crops), VALIDATION_BATCH)
-        ]
 
-    def __call__(self, network: torch.nn.Module) -> dict[str, float]:
-        """Return the mean of each part of the loss."""
-        device = next(network.parameters()).device
-        losses = [
-            loss(network, {name: tensor.to(device) for name, tensor in batch.items()})
-            for batch in self.batches
-        ]
-        return {
-            f"other_{name}": float(np.mean([parts[name].item() for parts in losses]))
-            for name in losses[0]
-        }
+def _seed_torch(*numbers: int) -> None:
+    torch.manual_seed(int(np.random.SeedSequence(numbers).generate_state(1)[0]))

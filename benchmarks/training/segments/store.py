@@ -2,33 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-from safetensors import safe_open
 from safetensors.numpy import save_file
 from safetensors.torch import load_file
 
-from benchmarks.training.light_field.scenes import SCENE_VERSION, Scene, render_scene
+from benchmarks.training.segments.scenes import SCENE_VERSION, Scene, render_disc_scene
 from hyperspy_stereo.files.writing import replacing
 
 
 @dataclass(frozen=True)
 class SceneStore:
-    """The scenes that `render` gives, in `folder`; each version has its own folder in it."""
+    """The scenes in `folder`; each version has its own folder in it."""
 
     folder: Path
-    render: Callable[[int], Scene] = render_scene
 
     def draw(self, seed: int) -> None:
         """Render and save the scene of one specimen, unless it is there."""
         if self._path(seed).exists():
             return
         self._path(seed).parent.mkdir(parents=True, exist_ok=True)
-        scene = self.render(seed)
+        scene = render_disc_scene(seed)
         arrays = {
             name: np.array(value, np.float32, order="C") for name, value in vars(scene).items()
         }
@@ -45,12 +42,6 @@ class SceneStore:
         tensors["views"] += 1
         arrays: dict[str, Any] = {name: value.numpy()[()] for name, value in tensors.items()}
         return Scene(**arrays)
-
-    def labels(self, seed: int, name: str) -> np.ndarray:
-        """Return one array of the scene of a specimen, without reading its views."""
-        self.draw(seed)
-        with safe_open(self._path(seed), "np") as file:
-            return file.get_tensor(name).astype(np.float32)
 
     def _path(self, seed: int) -> Path:
         return self.folder / f"version_{SCENE_VERSION}" / f"{seed:05d}.safetensors"

@@ -8,7 +8,7 @@ from functools import partial
 
 import numpy as np
 
-from benchmarks.training.light_field.scenes import DISC_SCENE_RADIUS, Scene
+from benchmarks.training.segments.scenes import DISC_SCENE_RADIUS, Scene
 from hyperspy_stereo.engines.light_field.segments.apertures import (
     DIRECTIONS,
     bin_apertures,
