@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import numpy as np
+from numpy.typing import ArrayLike
 from scipy import ndimage
 
 from hyperspy_stereo.image.bad_pixels import filled
@@ -23,6 +24,9 @@ from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
 if TYPE_CHECKING:
     from dask.array import Array
 
+MAX_CENTROID_OFFSET = 0.05  # disc radii, of the bright area of an evenly lit disc
+# Disc radii. More motion darkens views; a half dark disc seems to move as the foil bends.
+MAX_MOTION, MAX_MOTION_OF_HALF_DARK = 0.03, 0.08
 MAX_FITTED_RADIUS_PX = 36.0
 RIM_HALF_WIDTH = 0.2  # disc radii
 MAX_RIM_RESIDUAL = 0.25  # of a part that is the shifted mean pattern, relative to its contrast
@@ -250,7 +254,8 @@ def fit_moving_disc(
     np.fill_diagonal(distance, np.inf)
     one, other = np.nonzero(distance < 1.1 * distance.min())
     uneven = np.sqrt(max(np.mean(np.sum(rest[one] * rest[other], axis=1)), 0.0))
-    if uneven > 0.03 * disc.radius:  # more than that darkens views
+    is_even = _is_evenly_lit(sums.mean(axis=0), disc)
+    if uneven > disc.radius * (MAX_MOTION if is_even else MAX_MOTION_OF_HALF_DARK):
         report_doubt(
             f"The disc moves during the scan by {uneven:.1f} px (rms) about the plane that "
             "the detectors follow: views get dark where the rim reaches a detector. Calibrate a "
@@ -318,7 +323,11 @@ def _circles_of_parts(sums: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndar
     small = replace(disc, centre=(x, y), radius=disc.radius / binning)
     small = replace(small, edge_width=disc.edge_width / binning)
     small_dead = binned(dead) > binning**2 / 2
-    circles = binning * np.stack([_shifted_circle(binned(s), small, small_dead) for s in sums])
+    parts = [without_hot_pixels(binned(part)) for part in sums]
+    is_even = _is_evenly_lit(np.mean(parts, axis=0), small)
+    starts = [_bright_circle(part, small) if is_even else (x, y, small.radius) for part in parts]
+    pairs = zip(parts, starts, strict=True)
+    circles = binning * np.stack([_shifted_circle(*pair, small, small_dead) for pair in pairs])
     circles[:, :2] += (binning - 1) / 2
     return circles
 
@@ -341,23 +350,39 @@ def _registered_centres(sums: np.ndarray, disc: Disc) -> np.ndarray:
     return disc.centre + shifts.T
 
 
-def _shifted_circle(pattern: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndarray:
-    """Centre, radius and edge width of the disc in one sum of frames; NaN where it is not found."""
-    clean = without_hot_pixels(pattern)
-    x, y = disc.centre
+def _is_evenly_lit(pattern: np.ndarray, disc: Disc) -> bool:
+    """Return whether the bright area shows the centre; under a small probe, one half is dark."""
+    offset = _bright_circle(pattern, disc)[:2] - disc.centre
+    return bool(np.hypot(*offset) < MAX_CENTROID_OFFSET * disc.radius)
+
+
+def _bright_circle(pattern: np.ndarray, disc: Disc) -> np.ndarray:
+    """Return centre and radius of the bright area about a disc; those of the disc if unsure."""
+    rows, columns = np.indices(pattern.shape, dtype=float)
+    radii = np.hypot(columns - disc.centre[0], rows - disc.centre[1]) / disc.radius
+    circle = np.array([*disc.centre, disc.radius])
+    if disc.visible < 1 or not (radii < 0.8).any():
+        return circle
+    bright = median_of_squares(pattern, 3) > 0.5 * np.median(pattern[radii < 0.8])
+    near = bright & (radii < 1.5)
+    if near.any():
+        centroid = np.array([columns[near].mean(), rows[near].mean()])
+        if np.hypot(*(centroid - disc.centre)) < 0.5 * disc.radius:
+            # the mean over a disc that moves is larger than the disc
+            circle[:] = *centroid, min(disc.radius, np.sqrt(near.sum() / np.pi))
+    return circle
+
+
+def _shifted_circle(
+    clean: np.ndarray, circle: ArrayLike, disc: Disc, dead: np.ndarray
+) -> np.ndarray:
+    """Centre, radius and edge width of the disc near a `circle`; NaN where it is not found."""
     radius = disc.radius
     rows, columns = np.indices(clean.shape, dtype=float)
-    inside = np.hypot(columns - x, rows - y) < 0.8 * radius
+    inside = np.hypot(columns - disc.centre[0], rows - disc.centre[1]) < 0.8 * radius
     if not inside.any() or clean[inside].mean() <= 0:
         return np.full(4, np.nan)
-    bright = median_of_squares(clean, 3) > 0.5 * np.median(clean[inside])
-    near = bright & (np.hypot(columns - x, rows - y) < 1.5 * radius)
-    start = np.array([x, y, radius, max(disc.edge_width, 0.3)])
-    if near.any() and disc.visible == 1.0:
-        centroid = np.array([columns[near].mean(), rows[near].mean()])
-        if np.hypot(*(centroid - disc.centre)) < 0.5 * radius:
-            # the mean over a disc that moves is larger than the disc
-            start[:3] = *centroid, min(radius, np.sqrt(near.sum() / np.pi))
+    start = np.append(circle, max(disc.edge_width, 0.3))
     # noise moves the disc of a part by more than the tolerance
     fitted, _ = fit_rim(clean, start, dead, waves=4, most=6000, tolerance=3e-3)
     nearby = np.hypot(*(fitted[:2] - start[:2])) < 0.3 * radius

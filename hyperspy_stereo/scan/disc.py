@@ -19,6 +19,9 @@ from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, wit
 DIMMEST_FRACTION, PATCHY_FRACTION = 0.04, 0.15
 MIN_OUTER_RADIUS = 1.6  # radii of the patch; diffracted discs that overlap a disc reach less far
 MIN_OUTER_SCORE = 0.65  # see `_strongest_ring`
+MIN_TWO_BEAM_SCORE = 0.55  # in the logarithm of the pattern
+DARKEST_FRACTION = 0.02  # of the brightness; it is added before the logarithm is taken
+MIN_CLEAR_RIM = 0.65  # fraction of the rim; a diffracted disc may cover the rest
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "
     "detector, or record at a smaller camera length if it is larger than that."
@@ -144,7 +147,7 @@ def visible_rim(centre: tuple[float, float], radius: float, shape: tuple[int, in
 
 
 def _has_step(image, fitted) -> bool:
-    """Whether the pattern is clearly brighter inside the rim than outside, nearly all round."""
+    """Whether the pattern is clearly brighter inside the rim than outside, mostly all round."""
     rows, columns = np.indices(image.shape)
     dx, dy = columns - fitted[0], rows - fitted[1]
     gap = np.hypot(dx, dy) - fitted[2]
@@ -163,7 +166,7 @@ def _has_step(image, fitted) -> bool:
         for k in range(12)
         if (inner & (sector == k)).sum() > 1 and (outer & (sector == k)).sum() > 1
     ]
-    return bool(step > 8 * error and np.mean(up) > 0.8)
+    return bool(step > 8 * error and np.mean(up) > MIN_CLEAR_RIM)
 
 
 def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
@@ -172,6 +175,12 @@ def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
     if (outer := _rim_around_patch(image, (x, y), radius)) is not None:
         return outer
     if score > 0.65:  # a whole disc with diffracted ones over it; noise reaches 0.5
+        return x, y, radius
+    # Under a small probe, half of the disc is dark, and a diffracted disc hides a third of its rim.
+    lifted = image - image.min()
+    score, x, y, radius = _strongest_ring(np.log(lifted + DARKEST_FRACTION * lifted.max()))
+    if score > MIN_TWO_BEAM_SCORE and visible_rim((x, y), radius, image.shape) > 0.9:
+        x, y, radius, _ = fit_rim(image, (x, y, radius, 1.0), np.zeros(image.shape, bool))[0]
         return x, y, radius
     # Of a disc that the frame cuts only an outline is left.
     smooth = ndimage.median_filter(image, size=3, mode="nearest")

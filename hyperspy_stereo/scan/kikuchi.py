@@ -10,7 +10,7 @@ from scipy import ndimage, optimize
 
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
-from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
+from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands, find_filling_band
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc
@@ -30,6 +30,7 @@ RIVAL_MARGIN = 1.5  # by which a rival must explain the contrast better than the
 # Contrast overrules the mean pattern if it varies so much over the disc, and fits so much better.
 CLEAR_MODULATION, CONTRAST_MARGIN = 0.6, 4.0
 MIN_BROAD_RADII = 0.12  # width of the contrast in a disc that is hardly wider than the band
+SMALL_PROBE_MRAD = 17.0  # a smaller disc is hardly wider than a usual band
 PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
 PIXELS_PER_BATCH = 100_000  # of the images that are filtered in one call
 
@@ -40,6 +41,7 @@ def kikuchi_azimuth(
     descan: np.ndarray | None = None,
     odd: np.ndarray | None = None,
     pattern: np.ndarray | None = None,
+    convergence_angle: float = np.inf,
 ) -> tuple[float, dict]:
     """Measure the direction and position of the Kikuchi band that shows the dislocations.
 
@@ -60,6 +62,8 @@ def kikuchi_azimuth(
         From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
     pattern
         (H, W) mean pattern, if it is known; else it takes one more pass.
+    convergence_angle
+        Semi-angle in mrad. Under a small probe, one band fills the disc, and is found by that.
 
     Returns
     -------
@@ -100,7 +104,10 @@ def kikuchi_azimuth(
             "kikuchi_azimuth needs a scan (Ny, Nx, H, W) of at least 16 x 16 positions; got shape "
             f"{getattr(stack, 'shape', None)}. Give the azimuth instead."
         )
-    bands = find_bands(mean_pattern(stack) if pattern is None else pattern, disc, odd)
+    pattern = mean_pattern(stack) if pattern is None else pattern
+    is_small = convergence_angle < SMALL_PROBE_MRAD
+    filling = find_filling_band(pattern, disc, odd) if is_small else None
+    bands = find_bands(pattern, disc, odd) if filling is None else [filling]
     if not bands:
         return _band_of_contrast(*_contrast_of_cells(stack, disc, descan, odd), disc)
     # The descan is the same about the middle of the scan.
@@ -108,7 +115,7 @@ def kikuchi_azimuth(
     middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
     centres, maps = _contrast_of_cells(stack[middle], disc, descan, odd)
     rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
-    if _is_contrast_elsewhere(rivals, centres, maps[0]):
+    if filling is None and _is_contrast_elsewhere(rivals, centres, maps[0]):
         with suppress(ValueError):  # the quarters of the scan do not agree on it
             return _band_of_contrast(centres, maps, disc)
     return _band_of_pattern(rivals, centres, maps[0], disc)

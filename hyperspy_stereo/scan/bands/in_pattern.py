@@ -25,6 +25,9 @@ MIN_RIVAL_POWER = 0.15  # of the strongest band; fainter ones are not listed
 # Absorption darkens the inside of a band, so that its profile is steepest within the Bragg angles.
 EDGES_PER_BAND_WIDTH = 0.74
 MIN_LEVEL = 0.02  # of a pixel in one of several patterns, relative to their mean
+# Of a rocking curve that fills a disc: the distance of its knots, the least mean deviation of its
+# logarithm, and the fraction of that which may be left by other bands.
+CURVE_STEP, MIN_CURVE_CONTRAST, MAX_CURVE_RESIDUAL = 0.1, 0.06, 0.6
 
 
 @dataclass(frozen=True)
@@ -107,6 +110,41 @@ def band_along(
     return None if power < _min_power(pixels) or _is_trough(band, disc) else band
 
 
+def find_filling_band(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> Band | None:
+    """Return the band whose rocking curve fills the disc of a small probe, if one does.
+
+    To `find_bands` that curve is a shading, and the sharpest stripes are those of weak reflections.
+    """
+    pixels = disc_pixels(pattern, disc, dead)
+    if pixels is None:
+        return None
+    knots = CURVE_STEP * np.arange(-13, 14)
+    radius_squared = pixels.x**2 + pixels.y**2
+
+    def residual(azimuth: np.ndarray) -> np.ndarray:
+        splines = BSpline.design_matrix(pixels.across(azimuth[0]), knots, 3).toarray()
+        design = np.column_stack([splines, radius_squared, radius_squared**2])
+        return _residual_of(design, pixels.level)
+
+    trials = np.arange(0.0, 180.0, 4.0)
+    misfits = np.array([np.abs(residual(trial)).mean() for trial in trials[:, None]])
+    contrast = np.median(misfits)
+    if contrast < MIN_CURVE_CONTRAST or misfits.min() > MAX_CURVE_RESIDUAL * contrast:
+        return None
+    start = trials[misfits.argmin()] + 360  # see `_refined_azimuth`
+    fit = optimize.least_squares(
+        residual, [start], loss="soft_l1", f_scale=misfits.min() + 1e-9, diff_step=1e-4
+    )
+    azimuth = float(fit.x[0] % 180)
+    return Band(azimuth, _edges(pixels, azimuth), pixels.stripe_power(azimuth))
+
+
+def _residual_of(design: np.ndarray, values: np.ndarray) -> np.ndarray:
+    """Return what a linear fit leaves of some values; its terms may be redundant."""
+    normal = design.T @ design + 1e-6 * np.eye(design.shape[1])
+    return values - design @ np.linalg.solve(normal, design.T @ values)
+
+
 def _is_trough(band: Band, disc: Disc) -> bool:
     width = (band.edges[1] - band.edges[0]) / disc.radius
     return width > BROAD_WIDTH and band.power < FAINT_CONTRAST**2
@@ -171,9 +209,7 @@ def _refined_azimuth(pixels: DiscPixels, start: float) -> float:
 
     def residual(azimuth: np.ndarray) -> np.ndarray:
         splines = BSpline.design_matrix(pixels.across(azimuth[0])[near], knots, 3).toarray()
-        design = np.column_stack([splines, shading])
-        normal = design.T @ design + 1e-6 * np.eye(design.shape[1])
-        return level - design @ np.linalg.solve(normal, design.T @ level)
+        return _residual_of(np.column_stack([splines, shading]), level)
 
     scale = np.median(np.abs(residual(np.array([start])))) + 1e-9
     # Counted from far away, so that the relative step of the derivative is a usable angle.

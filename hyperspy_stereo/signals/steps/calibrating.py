@@ -90,7 +90,8 @@ def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float
         patterns, descan = frames.part()
         uniform = local_band(read_cells(frames), frames.disc, frames.dead).pattern
     pattern = frames.pattern if uniform is None else uniform
-    azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, pattern)
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, pattern, angle)
     return azimuth, _scaled(band, frames.reader.binning)
 
 
