@@ -86,14 +86,6 @@ class LightField:
             inside=cut_window(self.inside, *area),
         )
 
-    def refocused(self, depth: float) -> LightField:
-        """Return the light field whose depth 0 is `depth` of this one."""
-        return self.shifted(depth * self.incidence)
-
-    def shifted(self, shifts: Tensor) -> LightField:
-        """Return the light field with each view moved by its x and y (R, C, 2), px."""
-        return replace(self, contrast=shift_images(self.contrast, shifts))
-
     def mirrored(self, x: bool, y: bool) -> LightField:
         """Return the light field of the specimen mirrored along x, y or both; depths stay."""
         image_axes = [axis for axis, wanted in ((-1, x), (-2, y)) if wanted]

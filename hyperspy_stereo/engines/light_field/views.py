@@ -12,6 +12,7 @@ import torch
 from torch.nn import functional
 
 from hyperspy_stereo.engines.light_field.field import LightField
+from hyperspy_stereo.engines.light_field.row_noise import measure_row_correlation, shift_unmixed
 from hyperspy_stereo.engines.light_field.segments.field import SegmentField
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
@@ -60,7 +61,8 @@ def field_through_lens(views: Views, binning: int, lens: Lens) -> LightField:
 
 def _correct_shifts(field: LightField, lens: Lens) -> LightField:
     shifts = torch.from_numpy(lens.shifts(field.incidence.numpy())).float()
-    return field.shifted(shifts + lens.defocus * field.incidence)
+    correlation = measure_row_correlation(survey_windows(field, 0)[0])
+    return shift_unmixed(field, shifts + lens.defocus * field.incidence, correlation)
 
 
 def choose_binning(step_nm: float | None, shape: Sequence[int]) -> int:
