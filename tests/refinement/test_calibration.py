@@ -6,7 +6,7 @@ import pytest
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
 from hyperspy_stereo.engines.refinement.beams import Row
-from hyperspy_stereo.engines.refinement.calibration import Evidence, probabilities, trusted_moves
+from hyperspy_stereo.engines.refinement.calibration import Evidence, probabilities, weigh_move
 from hyperspy_stereo.engines.refinement.moves.burgers import Comparison
 from hyperspy_stereo.engines.refinement.result import MIN_PROBABILITY
 from hyperspy_stereo.engines.refinement.vectors import Vectors
@@ -52,7 +52,9 @@ def test_a_scan_without_a_corrector_is_trusted_less():
     assert of_both_signs(1.0, 0.999, spherical_shift=9.0)[0] < of_both_signs(1.0, 0.999)[0] - 0.05
 
 
-def test_a_poor_fit_moves_lines_less_against_each_other():
-    moves = [np.array([10.0, 10.0]), np.array([30.0])]
-    np.testing.assert_allclose(np.hstack(trusted_moves(moves, explained=0.8)), [10, 10, 30])
-    np.testing.assert_allclose(np.hstack(trusted_moves(moves, explained=0.3)), [10, 10, 20])
+def test_a_depth_stays_as_traced_where_that_is_surer_than_the_fit():
+    of_posterior, as_traced = np.array([2.0, 30.0, 2.0]), np.array([20.0, 5.0, 1.5])
+    improved, vague_fit, sure_already = weigh_move(of_posterior, as_traced, 150.0, explained=0.9)
+    assert improved > 0.9
+    assert max(vague_fit, sure_already) < 0.1
+    assert weigh_move(of_posterior, as_traced, 150.0, explained=0.3)[0] < 0.7

@@ -7,7 +7,6 @@ A value counts as right if it is so for 70 % of its line, at its true depth.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
@@ -24,7 +23,9 @@ from hyperspy_stereo.engines.refinement.prior import SIDEWAYS_SIGMA_NM
 from hyperspy_stereo.engines.refinement.vectors import Vectors
 from hyperspy_stereo.geometry.polyline import arc_length
 
-TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
+# The error of a fitted depth, when it is weighed against the traced one: a factor on the sigma of
+# its posterior, and the fraction of the thickness that the model adds at a perfect match.
+POSTERIOR_FACTOR, MODEL_ERROR = 0.5, 0.03
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
 
@@ -58,14 +59,15 @@ def calibrated_sigma(
     return np.hypot(factors[0] * of_posterior, factors[1] * as_traced)
 
 
-def trusted_moves(moves: Sequence[np.ndarray], explained: float) -> list[np.ndarray]:
-    """Return the moves in depth (n,) of each track, less what a poor fit has made in vain.
+def weigh_move(
+    of_posterior: np.ndarray, as_traced: np.ndarray, thickness: float, explained: float
+) -> np.ndarray:
+    """Return the fraction (n,) of its fitted move that each node makes, from both sigmas in nm.
 
-    A move that all lines share is kept, as it is one of the plane from which depths count.
+    A depth stays as traced where that is surer than the fit, which a poor match makes unsure.
     """
-    shared = np.median(np.concatenate(moves))
-    fraction = min(explained / TRUSTED_MATCH, 1.0)
-    return [shared + fraction * (each - shared) for each in moves]
+    of_model = MODEL_ERROR * thickness / explained
+    return as_traced**2 / (as_traced**2 + (POSTERIOR_FACTOR * of_posterior) ** 2 + of_model**2)
 
 
 def order_features(evidence: Evidence) -> np.ndarray:

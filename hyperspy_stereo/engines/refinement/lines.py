@@ -8,7 +8,12 @@ from dataclasses import dataclass, replace
 import numpy as np
 from scipy.interpolate import PchipInterpolator
 
-from hyperspy_stereo.engines.refinement.calibration import Evidence, calibrated_sigma, probabilities
+from hyperspy_stereo.engines.refinement.calibration import (
+    Evidence,
+    calibrated_sigma,
+    probabilities,
+    weigh_move,
+)
 from hyperspy_stereo.engines.refinement.chain import Posterior, posterior_of
 from hyperspy_stereo.engines.refinement.moves.burgers import Comparison
 from hyperspy_stereo.engines.refinement.objective import State
@@ -45,6 +50,33 @@ class Line:
         return Line(np.column_stack(xyz), sigma, confidence)
 
 
+def trusted_moves(
+    lines: Sequence[Line], state: State, posteriors: Sequence[Posterior]
+) -> list[np.ndarray]:
+    """Return the moves in depth (n,) of each track, as far as they improve on the traced depths.
+
+    A move that all lines share is kept, as it is one of the plane from which depths count.
+    """
+    moves = [track.depths - track.traced[:, 2] for track in state.tracks]
+    shared = np.median(np.concatenate(moves))
+    trusted = []
+    for number, move in enumerate(moves):
+        sigmas = _node_sigmas(lines[number], state, number, posteriors[number])
+        fraction = weigh_move(*sigmas, state.model.foil.thickness, state.fit.explained)
+        trusted.append(shared + fraction * (move - shared))
+    return trusted
+
+
+def _node_sigmas(
+    line: Line, state: State, number: int, posterior: Posterior
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the sigmas (n,) of the nodes of a track: by its posterior, and as it was traced."""
+    track, prior = state.tracks[number], state.problem.priors[number]
+    squares = (prior.levels - track.depths[:, None]) ** 2
+    of_posterior = np.sqrt(np.sum(posterior.states.sum(axis=1) * squares, axis=1))
+    return of_posterior, np.interp(np.arange(len(squares)), stations_of(line.points), line.sigma)
+
+
 def refined_pieces(
     line: Line,
     state: State,
@@ -56,9 +88,8 @@ def refined_pieces(
     """Return a traced line as its track has cut it and moved it sideways, and `down` (n,) nm."""
     track, prior = state.tracks[number], state.problem.priors[number]
     stations, numbers = stations_of(line.points), np.arange(len(track.depths))
-    squares = (prior.levels - track.depths[:, None]) ** 2
-    of_posterior = np.sqrt(np.sum(posterior.states.sum(axis=1) * squares, axis=1))
-    as_traced = np.maximum(np.interp(numbers, stations, line.sigma), prior.spacing)
+    of_posterior, as_traced = _node_sigmas(line, state, number, posterior)
+    as_traced = np.maximum(as_traced, prior.spacing)
     sigma = calibrated_sigma(of_posterior, as_traced, state.problem.calibration)
     by_start = {comparison.piece.start: comparison for comparison in comparisons}
     foil = state.model.foil

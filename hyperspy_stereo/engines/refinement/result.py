@@ -11,9 +11,8 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.further_reflections import FurtherReflections
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.engines.refinement.beams import Row
-from hyperspy_stereo.engines.refinement.calibration import trusted_moves
 from hyperspy_stereo.engines.refinement.checks.refuting import is_refuted
-from hyperspy_stereo.engines.refinement.lines import Line, refined_pieces
+from hyperspy_stereo.engines.refinement.lines import Line, refined_pieces, trusted_moves
 from hyperspy_stereo.engines.refinement.misfit import Fit
 from hyperspy_stereo.engines.refinement.objective import State
 from hyperspy_stereo.engines.refinement.search import Search
@@ -97,8 +96,7 @@ def refine_lines(
     moves = [0 * track.depths for track in state.tracks]
     if applied:
         returned = list(state.tracks)
-        moves = [track.depths - track.traced[:, 2] for track in state.tracks]
-        moves = trusted_moves(moves, state.fit.explained)
+        moves = trusted_moves(fitted, state, search.posteriors)
         for index, comparisons in enumerate(search.compare_vectors()):
             number, posterior = numbers[index], search.posteriors[index]
             pieces = refined_pieces(
