@@ -33,7 +33,6 @@ SUBJECTS = {
     "scans": [
         "light-field",
         "in-focus",
-        "uncorrected",
         "few-views",
         "segment-geometry",
         "reproducibility",

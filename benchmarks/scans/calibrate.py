@@ -4,7 +4,7 @@
 
 WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
 of `light_field.calibration.Calibration`. They are fitted on the development halves and the
-clean foils of the proving ground, which are reconstructed three times and refined once, and on its
+clean foils of the proving ground, which are reconstructed twice and refined once, and on its
 development series. The studies light-field, refinement and series show how they hold on the frozen
 halves.
 """
@@ -21,25 +21,32 @@ from pathlib import Path
 from unittest import mock
 
 import numpy as np
+from scipy.stats import median_abs_deviation
 from sklearn.linear_model import LogisticRegression, Ridge
 from tqdm import tqdm
 
-from benchmarks.scans.line_scores import TrueLines, aligned_points, depth_differences, line_scores
+from benchmarks.scans.line_scores import aligned_points, line_scores, measure_slope
 from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, scan_paths
 from benchmarks.scans.refinement import judged, nominal_foil
 from benchmarks.scans.series_fit import fitted_areas, fitted_to_series
 from benchmarks.scans.series_ground import series_paths
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
-from hyperspy_stereo.engines.light_field import core_networks, reconstruction
-from hyperspy_stereo.engines.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.engines.light_field import reconstruction
+from hyperspy_stereo.engines.light_field.calibration import KIND, Calibration, calibration_from_text
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.refinement.calibration import order_features, vector_features
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.signals.steps import refining
+from hyperspy_stereo.signals.steps import light_field, refining
 from hyperspy_stereo.weights.weight_files import file_of, read_info
 
-HALVES = "development", "development-alloys", "clean"
-PARTS = "stretch", "tracing", "refinement", "series"
+HALVES = (
+    "development",
+    "development-alloys",
+    "development-small-probes",
+    "development-uncorrected-30",
+    "clean",
+)
+PARTS = "tracing", "refinement", "series"
 WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
 # A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
 THICKNESS_MODEL_ERROR = 0.1
@@ -47,32 +54,8 @@ THICKNESS_MODEL_ERROR = 0.1
 # four is also read with this fraction of its electrons.
 FAINT_FRACTION = 0.04
 RIDGE = 1e-3  # leaves a feature without a factor if the weights give it no values
-# For the stretch: a point within this fraction of the thickness is on its line, and a scan counts
-# if this fraction of its points is.
-MAX_DEPTH_ERROR, MIN_ON_LINES = 0.25, 0.7
 
 Job = tuple[Callable, Diffraction4DStereo, dict]  # what gives the lines, their scan and its truth
-
-
-def fitted_to_depths(paths: list[Path], known: Calibration) -> Calibration:
-    """Return a calibration by whose stretch lines and faces spread as far as the true ones."""
-    spreads, thickness_ratios = [], []
-    for path in tqdm(paths, "Depths"):
-        signal, truth = load_scan(path)
-        lines, cores = _lines_and_cores(partial(_reconstructed, signal, truth))
-        if lines is None:
-            continue
-        thickness_ratios.append(_thickness_ratio(cores, signal, truth))
-        true, points = TrueLines.of(truth), aligned_points(lines, truth)[0]
-        differences = depth_differences(points, true.points, true.radius)
-        errors = differences[np.arange(len(points)), np.abs(differences).argmin(axis=1)]
-        is_on_line = np.abs(errors) < MAX_DEPTH_ERROR * true.thickness
-        if is_on_line.mean() >= MIN_ON_LINES:
-            depths = points[is_on_line, 2]
-            spreads.append(np.std(depths - errors[is_on_line]) / np.std(depths))
-    factors = np.median(spreads), np.median(thickness_ratios)
-    of_cores, of_faces = _rounded(np.multiply(known.stretch, factors))
-    return replace(known, stretch=(of_cores, of_faces))
 
 
 def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
@@ -93,7 +76,7 @@ def fitted_to_results(
     jobs: Iterable[Job], faint_jobs: Iterable[Job], known: Calibration
 ) -> Calibration:
     """Return a calibration for the lines of some jobs; faint ones serve only the estimates."""
-    features, scores, errors, thickness_ratios, has_edge = [], [], [], [], []
+    features, scores, errors, thickness_ratios, has_edge, slopes = [], [], [], [], [], []
     for reconstruct, signal, truth in jobs:
         with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
             lines, cores = _lines_and_cores(reconstruct)
@@ -103,6 +86,7 @@ def fitted_to_results(
         scores.append(line_scores(lines, truth))
         errors.append(_errors_in_sigma(lines, truth))
         thickness_ratios.append(_thickness_ratio(cores, signal, truth))
+        slopes.append(measure_slope(lines, truth))
         has_edge.append(cores.has_edge)
 
     lengths = [each["length"] for each in scores]
@@ -125,6 +109,9 @@ def fitted_to_results(
         sigma_scale=round(known.sigma_scale * _sigma_factor(errors), 2),
         recall_fit=regression("depth"),
         precision_fit=regression("right"),
+        scale_error=round(
+            float(median_abs_deviation(slopes, scale="normal", nan_policy="omit")), 2
+        ),
         thickness_factor=round(float(factor), 2),
         length_error=round(float(np.sqrt(np.mean(np.log(lengths) ** 2))), 2),
         thickness_error=_thickness_error(misfits[~at_edge]),
@@ -223,17 +210,16 @@ def main() -> None:
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
-    weights = file_of(options.weights, core_networks.KIND)
-    info = read_info(weights, core_networks.KIND)
+    weights = file_of(options.weights, KIND)
+    info = read_info(weights, KIND)
     known = json.dumps(info["calibration"]) if "calibration" in info else ""
     calibration = calibration_from_text(known)
     paths = [path for half in HALVES for path in scan_paths(half, options.folder, options.scenes)]
     fits = {
-        "stretch": fitted_to_depths,
         "tracing": fitted_to_tracing,
         "refinement": fitted_to_refinement,
     }
-    with mock.patch.object(core_networks, "DEFAULT_WEIGHTS", weights):
+    with mock.patch.object(light_field, "DEFAULT_WEIGHTS", weights):
         # Each part starts from what the one before it states.
         for part in [part for part in PARTS if part in options.parts]:
             if part == "series":

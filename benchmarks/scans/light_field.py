@@ -1,7 +1,7 @@
 """The main job: how much of the lines `s.reconstruct()` finds, and in which kinds of scan.
 
     python -m benchmarks scans light-field [frozen frozen-alloys empty ...] [--scenes N] [--each]
-    python -m benchmarks scans light-field --recorded FOLDER ...
+    python -m benchmarks scans light-field --recorded FOLDER ... [--thickness]
 
 found   fraction of the visible true length (g.b is not 0) with a reported line within 3 px, or a
         third of the extinction distance
@@ -18,9 +18,12 @@ est.    what the result itself estimates for `depth`, if it does
 all     fraction of the scans whose interval for the density of all lines contains the true one
 width   its upper over its lower end; the crystal and g are given for both
 warns   fraction of the results that warn of being poor
+slope   of the reported against the true depths; above 1 they are stretched
+thick   reported over true mean thickness along the beam, which --thickness gives to each scan
 
 Every scan is calibrated from its own data: only step, convergence angle and the sign of the defocus
-are given. Scans of the proving ground are simulated once, in about 8 s each, and kept in --folder.
+are given, and the rotation if all lines are parallel.
+Scans of the proving ground are simulated once, in about 8 s each, and kept in --folder.
 Recorded scans are those of another program, in the same format.
 """
 
@@ -39,9 +42,10 @@ from benchmarks.scans.line_scores import (
     junction_counts,
     lengths_by_kind,
     line_scores,
+    measure_slope,
 )
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
-from benchmarks.scans.refinement import crystal_name
+from benchmarks.scans.refinement import are_parallel, crystal_name
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.structure import crystal
@@ -53,11 +57,21 @@ JUNCTION_COUNTS = ["junctions", "true", "expected"]
 LENGTHS = [*LINE_KINDS, *(f"found {kind}" for kind in LINE_KINDS)]
 
 
-def scored(path: Path, weights: str | None) -> dict[str, float]:
+def mean_thickness(truth: dict) -> float:
+    """Return the true thickness of a scan along the beam, in nm."""
+    tilt_deg = np.hypot(*truth["setup"].get("foil_tilt_deg", (0, 0)))
+    return truth["thickness_nm"] / np.cos(np.radians(tilt_deg))
+
+
+def scored(path: Path, weights: str | None, knows_thickness: bool = False) -> dict[str, float]:
     """Return the columns of the tables for one scan."""
     signal, truth = load_scan(path)
     try:
-        lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"], weights=weights)
+        if are_parallel(truth):
+            signal.calibrate_disc(truth["alpha_mrad"]).calibrate_rotation(truth["rotation_deg"])
+        thickness = mean_thickness(truth) if knows_thickness else None
+        given = truth["alpha_mrad"], truth["defocus_sign"]
+        lines = signal.reconstruct(*given, thickness=thickness, weights=weights)
     except ValueError:  # a refusal has found nothing, and says why
         return line_scores(None, truth) | {"est.": np.nan, "warns": 1.0}
     estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall") or np.nan
@@ -65,7 +79,9 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
     is_told = bool(of_poor_result & doubt_codes_of(lines)) or lines.n_lines == 0
     scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
     scores |= lengths_by_kind(lines, truth)
-    return scores | _density_scores(lines, truth) | junction_counts(lines, truth)
+    scores |= _density_scores(lines, truth) | junction_counts(lines, truth)
+    thick = lines.foil_thickness / mean_thickness(truth)
+    return scores | {"slope": measure_slope(lines, truth), "thick": thick}
 
 
 def _density_scores(lines: DislocationNetwork, truth: dict) -> dict[str, float]:
@@ -78,9 +94,11 @@ def _density_scores(lines: DislocationNetwork, truth: dict) -> dict[str, float]:
     return {"all": float(low < density < high) if np.isfinite(low) else np.nan, "width": high / low}
 
 
-def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) -> None:
+def print_scores(name: str, paths: list[Path], options: argparse.Namespace, each: bool) -> None:
     """Print the mean scores of each kind of scan, or those of each scan, and their mean."""
-    table = pd.DataFrame({path.stem: scored(path, weights) for path in paths}).T
+    table = pd.DataFrame(
+        {path.stem: scored(path, options.weights, options.thickness) for path in paths}
+    ).T
     junctions = table.reindex(columns=JUNCTION_COUNTS).sum()
     lengths = table.reindex(columns=LENGTHS).to_dict("records")
     table = table.drop(columns=JUNCTION_COUNTS + LENGTHS, errors="ignore")
@@ -94,6 +112,8 @@ def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) 
         f"the {(~is_poor).sum()} others, {table['warns'][~is_poor].sum():.0f}. An estimate is "
         f"given for {error.count()} of {len(error)}, and errs by up to {error.abs().max():.2f}. "
         f"The median width is {table['width'].median():.1f}.\n"
+        f"Median: slope {table['slope'].median():.2f}, thick {table['thick'].median():.2f}; "
+        f"least 2sig {table['2sig'].min():.2f}.\n"
         f"Of {junctions['junctions']:.0f} junctions, {junctions['true']:.0f} are true; "
         f"their probabilities sum to {junctions['expected']:.0f}.",
         flush=True,
@@ -117,6 +137,7 @@ def main() -> None:
     parser.add_argument("halves", nargs="*", default=["frozen", "frozen-alloys", "empty"])
     parser.add_argument("--scenes", type=int, help="take only the first scans")
     parser.add_argument("--each", action="store_true", help="print a row for each scan")
+    parser.add_argument("--thickness", action="store_true", help="give the true thickness")
     parser.add_argument("--weights", help="name or file of other weights")
     parser.add_argument(
         "--folder", type=Path, default=FOLDER, help="where simulated scans are kept"
@@ -126,13 +147,13 @@ def main() -> None:
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
     for folder in options.recorded or []:
-        print_scores(folder.name, sorted(folder.glob("*.json")), options.weights, each=True)
+        print_scores(folder.name, sorted(folder.glob("*.json")), options, each=True)
     for half in [] if options.recorded else options.halves:
         paths = scan_paths(half, options.folder, options.scenes)
         if half == "empty":
             print_false_lines(paths, options.weights)
         else:
-            print_scores(half, paths, options.weights, options.each)
+            print_scores(half, paths, options, options.each)
 
 
 if __name__ == "__main__":

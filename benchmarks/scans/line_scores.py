@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 import pandas as pd
 from scipy.spatial import cKDTree
+from scipy.stats import siegelslopes
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
@@ -22,6 +23,7 @@ JUNCTION_RADIUS_NM = 15.0  # in the image, within which a reported junction is a
 # Diameters of the loops that are to be found, and of all that are small. One is found by a closed
 # line whose centre is within its radius, or within the last.
 MIN_LOOP_NM, MAX_LOOP_NM, LOOP_TOLERANCE_NM = 8.0, 25.0, 7.0
+MIN_SLOPE_POINTS = 10
 LINE_KINDS = ("plain", "overlapping", "steep")
 STEEP_DEG = 60.0  # from the plane of the image
 
@@ -104,6 +106,19 @@ def line_scores(network: DislocationNetwork | None, truth: dict) -> dict[str, fl
         "2sig": (errors < 2 * network.sigma)[is_near].mean(),
         "nm": np.median(errors[is_near]),
     }
+
+
+def measure_slope(network: DislocationNetwork, truth: dict) -> float:
+    """Return the robust slope of the reported against the true depths, where one line is near."""
+    if network.n_lines == 0:
+        return np.nan
+    true, points = TrueLines.of(truth), network.points_in_scan * truth["step_nm"]
+    differences = depth_differences(points, true.points, true.radius)
+    is_alone = np.isfinite(differences).sum(axis=1) == 1
+    if is_alone.sum() < MIN_SLOPE_POINTS:
+        return np.nan
+    depths = points[is_alone, 2]
+    return float(siegelslopes(depths, depths - differences[is_alone].min(axis=1)).slope)
 
 
 def lengths_by_kind(network: DislocationNetwork, truth: dict) -> dict[str, float]:

@@ -151,7 +151,18 @@ UNCORRECTED = Kind(
     astigmatism=(12, 30),
     focus_above=(50, 300),
 )
-UNCORRECTED_MRAD = 10, 15, 20, 25, 30
+AT_30_MRAD = {"uncorrected": replace(UNCORRECTED, convergence_angle=(30, 30))}
+# The aperture that suits such a lens, and a focus from which the scan rotation can be measured.
+SMALL = replace(UNCORRECTED, convergence_angle=(8, 15), focus_above=(350, 700))
+SMALL_PROBES = {
+    "fcc": replace(SMALL, crystals=Kind.crystals),
+    "bcc": replace(SMALL, crystals=("Fe", "Fe", "W")),
+    "hcp": replace(SMALL, crystals=("Ti", "Zr"), dose=(25_000, 50_000)),
+    "steel": replace(SMALL, crystals=("austenitic steel", "Ni"), voltages=(200.0,)),
+    "light": replace(SMALL, crystals=("Al", "TiAl"), dose=(25_000, 50_000), thickness=(150, 240)),
+    "120_kV": replace(SMALL, voltages=(120.0,), thickness=(90, 140)),
+}
+QUICK = {"quick": Kind(dose=(3_000, 3_000), step=(3.0, 5.0), density=(0.9e-4, 1.8e-4))}
 # For each part of the proving ground: its first seed, its number of scans, and their kinds.
 HALVES = {
     "development": (66_100, 4 * len(KINDS), KINDS),
@@ -168,16 +179,11 @@ HALVES = {
     "development-in-focus": (69_100, 6 * len(IN_FOCUS), IN_FOCUS),
     "frozen-in-focus": (69_200, 4 * len(IN_FOCUS), IN_FOCUS),
     "development-faint-in-focus": (69_600, 24, FAINT_IN_FOCUS),
-    # The same foils under each aperture.
-    **{
-        f"{half}-uncorrected-{mrad}": (
-            seed,
-            n_foils,
-            {"uncorrected": replace(UNCORRECTED, convergence_angle=(mrad, mrad))},
-        )
-        for half, seed, n_foils in (("development", 69_300, 12), ("frozen", 69_400, 20))
-        for mrad in UNCORRECTED_MRAD
-    },
+    "development-small-probes": (69_700, 4 * len(SMALL_PROBES), SMALL_PROBES),
+    "frozen-small-probes": (69_800, 4 * len(SMALL_PROBES), SMALL_PROBES),
+    "frozen-quick": (69_900, 16, QUICK),
+    "development-uncorrected-30": (69_300, 12, AT_30_MRAD),
+    "frozen-uncorrected-30": (69_400, 12, AT_30_MRAD),
 }
 
 

@@ -166,7 +166,7 @@ def accuracy(paths: list[Path], knows_thickness: bool) -> None:
     for path in paths:
         signal, truth = _load_with_flip(path)
         try:
-            if _are_parallel(truth):
+            if are_parallel(truth):
                 signal.calibrate_disc(truth["alpha_mrad"])
                 signal.calibrate_rotation(truth["rotation_deg"], scan_flip=False)
             lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
@@ -196,7 +196,7 @@ def _load_with_flip(path: Path) -> tuple[Diffraction4DStereo, dict]:
     return signal, truth
 
 
-def _are_parallel(truth: dict) -> bool:
+def are_parallel(truth: dict) -> bool:
     """Whether all lines have one direction, which leaves the scan rotation undetermined."""
     chords = np.array([line[-1] - line[0] for line in TrueLines.of(truth).points])
     return np.linalg.matrix_rank(chords, tol=1.0) == 1

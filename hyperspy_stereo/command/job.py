@@ -337,7 +337,7 @@ def _line_limits(job: Job, units: object) -> dict[str, Any]:
     from hyperspy_stereo.runtime.units import METRES
 
     limits = {} if job.min_confidence is None else {"min_confidence": job.min_confidence}
-    for name, length in (("min_length", job.min_length), ("foil_thickness", job.thickness)):
+    for name, length in (("min_length", job.min_length), ("thickness", job.thickness)):
         if length is None:
             continue
         if not isinstance(units, str) or units not in METRES:

@@ -62,7 +62,7 @@ from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of, warnings_of
 from hyperspy_stereo.runtime.doubts import DoubtCode
 from hyperspy_stereo.runtime.markup import html_card
-from hyperspy_stereo.runtime.provenance import is_from_light_field
+from hyperspy_stereo.runtime.provenance import is_from_light_field, stereo_entry
 from hyperspy_stereo.runtime.summaries import (
     choose_depth_unit,
     format_depth,
@@ -133,7 +133,8 @@ def summary_figures(network: LineSet) -> list[tuple[str, str]]:
     small_loops = describe_loops(network.small_loops())
     if np.isfinite(density):
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
-            source = "set"
+            scale = stereo_entry(network, "Reconstruction", "depth_scale", default=1.0)
+            source = "set" if scale == 1 else f"set, along the beam; depths scaled by {scale:.2f}"
         elif recall_from_table(network, "thickness"):
             source = "as saved"
         elif has_fitted_thickness(network) or thickness_by_network(network):

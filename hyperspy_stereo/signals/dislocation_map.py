@@ -19,7 +19,11 @@ from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
     stack_decisions,
     write_decisions,
 )
-from hyperspy_stereo.lines.matching.limits import check_dislocation_pixel, check_line_limits
+from hyperspy_stereo.lines.matching.limits import (
+    check_dislocation_pixel,
+    check_line_limits,
+    read_measured_thickness,
+)
 from hyperspy_stereo.lines.record.flat_depths import warn_if_matched_flat
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.lines.threading_foil import estimate_foil_middle
@@ -204,6 +208,8 @@ class DislocationMap(ViewStack):
         refine: str | None = "auto",
         show_progressbar: bool | None = None,
         *,
+        thickness: Any = None,
+        thickness_error: Length = 0.0,
         matcher: str = "auto",
     ) -> DislocationNetwork:
         """Match the lines of all views and turn them into 3D.
@@ -235,6 +241,11 @@ class DislocationMap(ViewStack):
             pair then becomes one smooth curve.
         show_progressbar : bool, optional
             Show progress where it takes longer than 2 s. By default HyperSpy's preference.
+        thickness, thickness_error : length, optional
+            Measured mean thickness along the beam, such as "150 nm", and its 1-sigma; or the result
+            of ``fit_thickness``. In a foil that is tilted by an angle, it is the distance of the
+            surfaces over the cosine. It serves like `foil_thickness`, and sets the scale of the
+            depths that come from all views of a scan.
         matcher : {"auto", "scm"}, default "auto"
             "scm" takes the disparities of a pair from the stereo network of O. Altingövde et al.,
             Ultramicroscopy 234 (2022) 113460, for comparison. It is reduced in size and retrained,
@@ -274,7 +285,9 @@ class DislocationMap(ViewStack):
         check_size(self.data.shape, "reconstruct")
         self._check_images(2)
         limits = min_confidence, min_length, foil_thickness
-        confidence, min_length = check_line_limits(*limits, self._image_axes()[1])
+        units = self._image_axes()[1]
+        confidence, min_length = check_line_limits(*limits, units)
+        measured = read_measured_thickness(thickness, thickness_error, foil_thickness, units)
         disparity_range = check_matching_settings(disparity_range, refine, matcher)
         asks_for_matching = disparity_range is not None or (refine, matcher) != ("auto", "auto")
         clock = announce("Tracing the lines", show_progressbar)
@@ -287,15 +300,24 @@ class DislocationMap(ViewStack):
                 maps = without_volume(maps) if cores is None else maps
             if cores is None:
                 network, settings = maps._specialised()._trace_lines(
-                    confidence, min_length, disparity_range, refine, matcher, show_progressbar
+                    confidence,
+                    min_length,
+                    disparity_range,
+                    refine,
+                    matcher,
+                    show_progressbar,
+                    measured,
                 )
             else:
-                network, settings = trace_volume(maps, cores, confidence, min_length)
+                network, settings = trace_volume(maps, cores, confidence, min_length, measured)
         describe_scan(maps, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
         network.provenance = record_of(maps.metadata, settings, doubts)
+        if measured is not None:
+            network.set_foil_thickness(*measured)
         widen_void_depths(network)
-        if confidence == MIN_CONFIDENCE and min_length is None and not asks_for_matching:
+        has_defaults = (confidence, min_length, measured) == (MIN_CONFIDENCE, None, None)
+        if has_defaults and not asks_for_matching:
             last_lines.note_lines(self, network)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
@@ -307,8 +329,9 @@ class DislocationMap(ViewStack):
         refine: str | None,
         matcher: str,
         show_progressbar: bool | None,
+        thickness: tuple[float, float] | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
-        """Return the lines, and the settings that decided about them."""
+        """Return the lines, and the settings that decided about them; only a volume is scaled."""
         from hyperspy_stereo.engines.multiview.stereo_pair import suits_tracing, trace_pair
         from hyperspy_stereo.lines.matching.reconstruction import Tracer, reconstruct_lines
         from hyperspy_stereo.lines.matching.registered_views import measure_face_distance

@@ -65,13 +65,16 @@ class LightFieldMap(DislocationMap):
         refine: str | None,
         matcher: str,
         show_progressbar: bool | None,
+        thickness: tuple[float, float] | None,
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         if disparity_range is not None or refine == "joint" or matcher != "auto":
             raise ValueError(
                 'disparity_range and refine="joint" belong to the matching of views, and so does '
                 "matcher; in a light field the depths are found with the lines. Leave them out."
             )
-        return light_field.traced_network(self, self._cores(), min_confidence, min_length)
+        return light_field.traced_network(
+            self, self._cores(), min_confidence, min_length, thickness=thickness
+        )
 
     def plot_overlay(self, view: int | None = None, **kwargs: Any) -> Axes:
         """Show the lines on the refocused image of the scan, coloured by depth; return the axes.

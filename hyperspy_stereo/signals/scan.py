@@ -14,7 +14,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.lengths import Length
-from hyperspy_stereo.lines.matching.limits import check_line_limits
+from hyperspy_stereo.lines.matching.limits import check_line_limits, read_measured_thickness
 from hyperspy_stereo.lines.record.scan_summary import scan_overview
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.plotting.annotated import signal_cards
@@ -637,6 +637,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         foil_thickness: Length | None = None,
         show_progressbar: bool | None = None,
         *,
+        thickness: Any = None,
+        thickness_error: Length = 0.0,
         device: str | None = None,
         weights: str | os.PathLike | None = None,
     ) -> DislocationNetwork:
@@ -659,9 +661,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         min_length : length, optional
             Shortest line as seen in the image, in the unit of the scan; by default 6 px.
         foil_thickness : length, optional
-            Measured thickness along the beam, in the unit of the scan: for the density of the
-            lines, and for the slab of :meth:`refine`.
+            Thickness for the density and for the slab of :meth:`refine`, as by
+            ``set_foil_thickness``. Unlike `thickness`, it leaves the depths as the scan shows them.
         show_progressbar : bool, optional
+        thickness, thickness_error : length, optional
+            Measured mean thickness along the beam, such as "150 nm", and its 1-sigma; or the result
+            of ``fit_thickness``. In a foil that is tilted by an angle, it is the distance of the
+            surfaces over the cosine. It sets the scale of the depths, and serves like
+            `foil_thickness`. With an error, the scale that the scan shows counts too.
         device : str, optional
             Where the U-Net runs, such as "cpu" or "cuda:1". By default on a CUDA card if PyTorch
             finds one.
@@ -685,9 +692,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         UserWarning
-            If a calibration is unsure, the scan is unlike those that the network knows, or the
-            result is estimated to be poor. A scan without a Kikuchi band gives no lines, and
-            says so.
+            If a calibration is unsure, the scan is unlike those that the network knows, it
+            contradicts `thickness`, or the result is estimated to be poor. A scan without a
+            Kikuchi band gives no lines, and says so.
 
         Examples
         --------
@@ -700,6 +707,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         options: dict[str, Any] = {k: v for k, v in given_options.items() if v is not None}
         if self.axes_manager.navigation_dimension == 3:
             given = convergence_angle, defocus_sign, min_confidence, min_length, foil_thickness
+            options |= {"thickness": thickness, "thickness_error": thickness_error}
             series: Any = for_each_frame(
                 self, lambda scan: scan.reconstruct(*given, False, **options), show_progressbar
             )
@@ -708,6 +716,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         units = self.axes_manager.navigation_axes[0].units
         limits = min_confidence, min_length, foil_thickness
         confidence, min_length = check_line_limits(*limits, units)
+        measured = read_measured_thickness(thickness, thickness_error, foil_thickness, units)
         defocus_sign = microscope.follow_defocus_sign(self, defocus_sign)
         known = self.metadata.get_item
         is_new = not self.metadata.has_item(scan_state.DISC)
@@ -736,12 +745,16 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             job.begin("Detecting the cores")
             cores, detection = light_field.detect_cores(views, options, False, self)
             job.begin("Tracing the lines")
-            lines, settings = light_field.traced_network(views, cores, confidence, min_length)
+            lines, settings = light_field.traced_network(
+                views, cores, confidence, min_length, thickness=measured
+            )
             if refusal is not None:
                 lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
         lines.provenance = record_of(views.metadata, settings, doubts)
+        if measured is not None:
+            lines.set_foil_thickness(*measured)
         widen_void_depths(lines)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 

@@ -4,14 +4,12 @@ import numpy as np
 
 from hyperspy_stereo.engines.light_field.linking import (
     Piece,
-    Rules,
     cut_at_meetings,
     is_shared,
     linked,
 )
 
 CLEAR = np.ones((64, 64))
-MAX_COST = Rules().max_cost
 
 
 def piece(start, end, sign=0.0):
@@ -25,20 +23,20 @@ def ends_of(paths):
 
 def test_pieces_are_joined_across_a_gap_in_either_sense():
     first, second = piece((2, 30, 8), (25, 30, 8)), piece((60, 30, 8), (30, 30, 8))
-    (path,) = linked([first, second], CLEAR, MAX_COST)
+    (path,) = linked([first, second], CLEAR)
     assert ends_of([path]) == {frozenset({(2, 30), (60, 30)})}
     assert np.linalg.norm(np.diff(path, axis=0), axis=1).max() < 1.5
 
 
 def test_pieces_at_other_depths_stay_apart():
     pieces = [piece((2, 30, 3), (25, 30, 3)), piece((30, 30, 18), (60, 30, 18))]
-    assert len(linked(pieces, CLEAR, MAX_COST)) == 2
+    assert len(linked(pieces, CLEAR)) == 2
 
 
 def test_a_long_gap_is_bridged_only_where_it_shows_a_core():
     pieces = [piece((2, 30, 8), (22, 30, 8)), piece((34, 30, 8), (60, 30, 8))]
-    assert len(linked(pieces, CLEAR, MAX_COST)) == 1
-    assert len(linked(pieces, 0 * CLEAR, MAX_COST)) == 2
+    assert len(linked(pieces, CLEAR)) == 1
+    assert len(linked(pieces, 0 * CLEAR)) == 2
 
 
 def test_at_a_fork_the_sign_of_the_contrast_decides():
@@ -46,9 +44,7 @@ def test_at_a_fork_the_sign_of_the_contrast_decides():
     for upper_sign, joined_end in ((5, (60, 24)), (-5, (60, 36))):
         upper = piece((32, 29, 8), (60, 24, 8), upper_sign)
         lower = piece((32, 31, 8), (60, 36, 8), -upper_sign)
-        assert frozenset({(2, 30), joined_end}) in ends_of(
-            linked([trunk, upper, lower], CLEAR, MAX_COST)
-        )
+        assert frozenset({(2, 30), joined_end}) in ends_of(linked([trunk, upper, lower], CLEAR))
 
 
 def test_a_path_is_cut_where_another_crosses_it():

@@ -133,5 +133,3 @@ def test_lines_of_opposite_sign_that_end_together_on_a_face_stay_apart():
     assert lines_from_cores(volume_with_a_roof(1), GEOMETRY, ANGLE)[0].n_lines == 1
     first, second = lines_from_cores(volume_with_a_roof(-1), GEOMETRY, ANGLE)[0].lines
     assert np.linalg.norm(first[:, None] - second, axis=2).min() > 1
-    earlier = replace(volume_with_a_roof(-1), spots=None, regions=None)
-    assert lines_from_cores(earlier, GEOMETRY, ANGLE)[0].n_lines == 1

@@ -10,7 +10,15 @@ from hyperspy_stereo.engines.light_field.record.quality import Quality, causes_o
 
 FACES = np.stack([np.full((4, 4), 10.0), np.full((4, 4), 13.0)])
 GOOD = CoreVolume(
-    np.zeros((8, 4, 4)), np.zeros((2, 2, 4, 4)), 0.0, 1, 3e4, np.zeros((7, 2, 4, 4)), FACES
+    np.zeros((8, 4, 4)),
+    np.zeros((2, 2, 4, 4)),
+    0.0,
+    1,
+    3e4,
+    np.zeros((7, 2, 4, 4)),
+    FACES,
+    np.zeros((10, 4, 4)),
+    np.zeros((3, 4, 4)),
 )
 POOR = Quality(recall=0.4, precision=0.6, coverage=0.04)
 

@@ -1,16 +1,17 @@
 """Lines from volumes of known tubes."""
 
-from functools import partial
+from dataclasses import replace
 
 import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.engines.light_field.focal_stack import rules
-from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
+from hyperspy_stereo.engines.light_field.cores import CoreVolume
+from hyperspy_stereo.engines.light_field.depth_scale import scale_to_thickness, stretch_volume
 from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.summary import agreement_of_halves
+from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 
 SHAPE = (24, 64, 64)
 GEOMETRY = ViewGeometry(np.array([[50.0, 0.0], [-50.0, 0.0]]), image_shape=SHAPE[1:])
@@ -23,13 +24,28 @@ def tubes(*lines):
     return (volume * volume.max(axis=0) / (volume.sum(axis=0) + 1e-9)).astype(np.float32)
 
 
-def traced(lines, in_second_half=None, reason_to_reject=None):
+def volume_of(lines, in_second_half=None):
     halves = np.stack([tubes(*lines), tubes(*(in_second_half or lines))])
     halves = halves.reshape(2, -1, 4, *SHAPE[1:]).sum(axis=2)
-    settings = {"first_depth": 0.0, "binning": 1, "electrons": 1e4}
-    cores = FocalStackVolume.of(probability=tubes(*lines), halves=halves, **settings)
-    rule = reason_to_reject and partial(reason_to_reject, cores)
-    return lines_from_cores(cores, GEOMETRY, 60.0, reason_to_reject=rule)[0]
+    return CoreVolume(
+        tubes(*lines),
+        halves,
+        first_depth=0.0,
+        binning=1,
+        electrons=1e4,
+        orientation=np.zeros((7, *halves.shape[1:]), np.float16),
+        faces=np.multiply.outer([-50.0, 56.0], np.ones(SHAPE[1:])),  # too far to draw an end
+        spots=np.zeros((10, *SHAPE[1:])),
+        regions=np.zeros((3, *SHAPE[1:])),
+    )
+
+
+def lines_of(cores):
+    return lines_from_cores(cores, GEOMETRY, 60.0)[0]
+
+
+def traced(lines, in_second_half=None):
+    return lines_of(volume_of(lines, in_second_half))
 
 
 def straight(start, end):
@@ -69,12 +85,33 @@ def test_a_line_that_one_half_does_not_show_has_half_the_confidence():
     assert agreement_of_halves(network) == pytest.approx(0.5, abs=0.05)
 
 
-def test_the_rules_of_the_earlier_weights_leave_such_a_line_out():
-    lines = [straight((4, 20, 6), (60, 20, 10)), straight((4, 45, 12), (60, 45, 12))]
-    network = traced(lines, lines[:1], rules.reason_to_reject)
-    assert network.n_lines == 1
-    rejected = network.rejected.set_index("reason")["length"]
-    assert rejected["halves disagree"] == pytest.approx(56, abs=4)
-    assert agreement_of_halves(network) > 0.95
-    part = network.keep(network.points[:, 0] < 30)
-    assert agreement_of_halves(part) == pytest.approx(agreement_of_halves(network), abs=0.02)
+@pytest.mark.parametrize("factor", [0.6, 1.5])
+def test_a_stretch_keeps_the_tilt_of_the_foil(factor):
+    """Two lines lie 1 px of parallax above and below the middle of a foil that falls along x."""
+    cores = volume_of([straight((4, 20, 3), (60, 20, 12)), straight((4, 45, 11), (60, 45, 20))])
+    middle = (7 + 9 * (np.arange(SHAPE[2]) - 4) / 56) * cores.bin_depth * np.ones((SHAPE[1], 1))
+    stretched = stretch_volume(replace(cores, faces=np.stack([middle - 9, middle + 9])), factor)
+    assert stretched.thickness == pytest.approx(18 * factor)
+    x, y, z = lines_of(stretched).points.T
+    from_middle = z * np.tan(0.06) - np.interp(x, range(SHAPE[2]), middle[0])
+    is_inner = np.abs(x - 32) < 22
+    np.testing.assert_allclose(from_middle[is_inner], factor * np.sign(y[is_inner] - 32), atol=0.1)
+
+
+def test_a_thickness_counts_by_its_error():
+    cores = volume_of([straight((4, 20, 6), (60, 20, 10))])
+    factors = [
+        scale_to_thickness(cores, 100.0, 120.0, error, "nm")[1]
+        for error in (0.0, 120 * cores.thickness_error, 1e4)
+    ]
+    np.testing.assert_allclose(factors, [1.2, np.sqrt(1.2), 1.0], rtol=1e-3)
+
+
+def test_a_thickness_that_contradicts_the_scan_warns_and_widens_sigma():
+    cores = volume_of([straight((4, 20, 4), (60, 20, 6))])
+    with pytest.warns(CalibrationWarning, match="200 nm.*100 nm along the beam.*depths follow"):
+        doubted, factor = scale_to_thickness(cores, 100.0, 200.0, 0.0, "nm")
+    assert factor == pytest.approx(2)
+    assert (lines_of(doubted).sigma > lines_of(stretch_volume(cores, 2)).sigma).all()
+    with pytest.warns(CalibrationWarning, match="Only the density"):
+        assert scale_to_thickness(cores, 100.0, 1000.0, 0.0, "nm") == (cores, 1.0)

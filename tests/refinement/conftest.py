@@ -53,6 +53,8 @@ def indifferent_cores(exit_face):
         electrons=1e4,
         plane_spacing=20 * per_nm,
         faces=faces,
+        spots=np.zeros((10, SIDE, SIDE)),
+        regions=np.zeros((3, SIDE, SIDE)),
     )
     return ScanCores.of(volume, np.eye(2, 3), STEP, APERTURE_MRAD)
 

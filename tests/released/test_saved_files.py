@@ -70,7 +70,8 @@ def test_the_lines_of_one_image_keep_their_density():
 
 @pytest.mark.slow
 def test_a_map_of_the_earlier_networks_is_traced_without_their_weights():
-    assert load(DATA / "focal_stack_map.hspy", lazy=False).reconstruct().n_lines > 0
+    with pytest.warns(UserWarning, match="Check the lines"):
+        assert load(DATA / "focal_stack_map.hspy", lazy=False).reconstruct().n_lines > 0
 
 
 @pytest.mark.slow

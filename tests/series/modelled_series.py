@@ -68,6 +68,8 @@ def blank_scan(orientation):
         electrons=1e4,
         plane_spacing=1.0,
         faces=np.multiply.outer([-0.7, 0.7], np.ones((SIDE, SIDE))),
+        spots=np.zeros((10, SIDE, SIDE)),
+        regions=np.zeros((3, SIDE, SIDE)),
     )
     model = Model(views, Row.of_foil(orientation, 200), Foil(views.size, *np.zeros((3, 6))), 0.3)
     rotation = FOILS[0].matrix @ orientation.matrix.T

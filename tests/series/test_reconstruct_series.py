@@ -1,6 +1,7 @@
 """One simulated area under three reflections, with a mirrored camera, from the scans to a paper."""
 
 import json
+import shutil
 import warnings
 from copy import copy, deepcopy
 from dataclasses import replace
@@ -28,7 +29,7 @@ from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.remarks import Remarks
 from hyperspy_stereo.series.scans import joining, scan_steps
 from hyperspy_stereo.series.scans.fitting import _fit_explained
-from hyperspy_stereo.weights.weight_files import read_info
+from hyperspy_stereo.weights.weight_files import file_of
 from hyperspy_stereo.widgets.editing import edit_file
 
 pytestmark = [
@@ -491,14 +492,16 @@ def test_corrections_of_format_3_regain_their_series(tmp_path):
     assert_same_series(first.inspect(corrected, path).lines, corrected)
 
 
-def test_a_later_scan_is_inspected_with_the_weights_of_the_series():
+def test_a_later_scan_is_inspected_with_the_weights_of_the_series(tmp_path):
     network, given, _ = reconstructed()
     network = copy(network)
     weights = network.metadata.Stereo.Detection.weights
-    weights.name = "light-field-3"
-    weights.sha256 = read_info(weights.name, "light_field")["sha256"]
+    shipped = file_of(weights.name, "light_field")
+    for path in (shipped, shipped.with_suffix(".json")):
+        shutil.copy(path, tmp_path / f"mine{path.suffix}")
+    weights.file = str(tmp_path / "mine.safetensors")
     own_lines = given[2].inspect(network)._other_scan.own_lines
-    assert own_lines.metadata.Stereo.Detection.weights.name == "light-field-3"
+    assert own_lines.metadata.Stereo.Detection.weights.file == weights.file
 
 
 def test_a_fit_with_too_little_contrast_is_named_so(tmp_path, reports_without_figures):

@@ -1,17 +1,11 @@
 """A scan that is focused on its foil gets its rotation from its lines, and fair estimates."""
 
-from types import SimpleNamespace
-
 import numpy as np
 import pytest
 
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan
-from hyperspy_stereo.engines.light_field.record.quality import (
-    Quality,
-    allow_for_aberration,
-    allow_for_rotation,
-)
+from hyperspy_stereo.engines.light_field.record.quality import Quality, allow_for_rotation
 from hyperspy_stereo.engines.light_field.rotation import Azimuth, LineEvidence, combine_azimuths
 from hyperspy_stereo.engines.light_field.rotation_choice import settle_rotation
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_of
@@ -73,11 +67,7 @@ def test_a_scan_in_focus_needs_no_side_and_gives_its_lines(recording, is_turned)
     assert line_scores(lines, truth)["depth"] > with_rotation - 0.15
 
 
-def test_estimates_fall_only_without_a_corrector_or_without_a_rotation():
-    fit = 0.2, -0.01, -0.6
-    calibration = SimpleNamespace(spherical_recall_fit=fit, spherical_precision_fit=fit)
-    cores = SimpleNamespace(binning=1, spherical=5, spherical_error=0.5, calibration=calibration)
+def test_estimates_fall_only_without_a_rotation():
     quality = Quality(0.7, 0.8, 0.01)
-    assert allow_for_aberration(quality, cores, 30).recall == pytest.approx(0.55)
-    assert allow_for_aberration(quality, cores, 85) == allow_for_rotation(quality, 12) == quality
+    assert allow_for_rotation(quality, 12) == quality
     assert allow_for_rotation(quality, 40).recall < 0.4

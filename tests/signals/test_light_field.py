@@ -1,9 +1,7 @@
 """The main job: `reconstruct()` of a scan, at once and step by step."""
 
 import json
-import shutil
 from dataclasses import replace
-from pathlib import Path
 
 import h5py
 import hyperspy.api as hs
@@ -15,12 +13,16 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.engines.light_field import core_networks, volume
+from hyperspy_stereo.engines.light_field import volume
+from hyperspy_stereo.engines.light_field.line_net import LineNet
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
 from hyperspy_stereo.plotting.report.figures import micrograph_html
+from hyperspy_stereo.runtime.doubt_records import warnings_of
+from hyperspy_stereo.series.thickness.measuring import FittedThickness
+from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
-from hyperspy_stereo.weights.weight_files import file_of
+from hyperspy_stereo.weights.weight_files import save_weights
 
 
 def as_signal(counts, step=2.0):
@@ -92,8 +94,8 @@ def test_map_and_network_survive_saving(lines, maps, tmp_path):
 @pytest.mark.slow
 def test_a_map_of_a_later_format_is_refused(maps):
     later = maps.deepcopy()
-    assert later.metadata.Stereo.Detection.Cores.format == 4
-    later.metadata.Stereo.Detection.Cores.format = 5
+    assert later.metadata.Stereo.Detection.Cores.format == 5
+    later.metadata.Stereo.Detection.Cores.format = 6
     with pytest.raises(ValueError, match="update hyperspy_stereo"):
         later.reconstruct()
 
@@ -124,26 +126,83 @@ def test_files_with_the_general_types_work_as_light_fields(scan, lines, maps, tm
 
 
 @pytest.mark.slow
-def test_the_calibration_stretches_lines_and_faces_about_the_middle_of_the_foil(
-    scan, lines, tmp_path
-):
-    shipped = file_of(core_networks.DEFAULT_WEIGHTS, core_networks.KIND)
-    weights = Path(shutil.copy(shipped, tmp_path))
-    info = json.loads(shipped.with_suffix(".json").read_text("utf-8"))
-    info["calibration"]["stretch"] = [1.3 * factor for factor in info["calibration"]["stretch"]]
-    weights.with_suffix(".json").write_text(json.dumps(info), "utf-8")
-    stretched = scan.reconstruct(weights=weights)
-    thickness = lines.metadata.Stereo.Reconstruction.thickness
-    assert stretched.metadata.Stereo.Reconstruction.thickness == pytest.approx(1.3 * thickness)
-    depths, stretched_depths = lines.points[:, 2], stretched.points[:, 2]
-    assert stretched_depths.std() / depths.std() == pytest.approx(1.3, abs=0.1)
-    assert stretched_depths.mean() == pytest.approx(depths.mean(), abs=0.05 * thickness)
+def test_a_measured_thickness_sets_the_scale_of_the_depths(scan, lines, maps, tmp_path):
+    given = round(1.25 * lines.foil_thickness)
+    scaled = scan.reconstruct(thickness=f"{given / 1000} µm")
+    assert (scaled.foil_thickness, scaled.foil_thickness_error) == (given, 0)
+    assert np.nanmean(scaled.field_map.thickness) == pytest.approx(given, rel=0.02)
+    depths, scaled_depths = lines.points[:, 2], scaled.points[:, 2]
+    assert scaled_depths.std() / depths.std() == pytest.approx(1.25, abs=0.07)
+    assert "along the beam; depths scaled by 1.25" in repr(scaled)
+    for step_by_step in (maps, scan.virtual_stereo().detect_dislocations()):
+        again = step_by_step.reconstruct(thickness=given)
+        np.testing.assert_allclose(again.points, scaled.points, atol=0.1)
+    np.testing.assert_array_equal(scan.reconstruct(foil_thickness=given).points, lines.points)
+
+    # Refining and inspecting read the volume at the scale of the lines, also of saved ones.
+    saved = DislocationNetwork.load(scaled.save(tmp_path / "lines.npz"))
+    cores = ScanReading.of(scan, saved, False).cores(2.0)
+    seen = np.diff(cores.faces(np.array([[64.0, 56.0]])), axis=0).item()
+    assert seen == pytest.approx(scaled.field_map.thickness[28, 32], rel=0.05)
 
 
 @pytest.mark.slow
-def test_weights_and_device_can_be_chosen(scan):
-    other = scan.reconstruct(device="cpu", weights="light-field-3")
-    assert other.metadata.Stereo.Detection.weights.name == "light-field-3"
+def test_a_thickness_may_have_an_error_or_be_a_fit(scan, lines):
+    given = round(1.25 * lines.foil_thickness)
+    fit = FittedThickness(given, 20.0, 40.0, *np.zeros((3, 2, 1)))
+    first, *others = (
+        scan.reconstruct(thickness=f"{given} nm", thickness_error="20 nm"),
+        scan.reconstruct(thickness=(given, 20)),
+        scan.reconstruct(thickness=fit),
+    )
+    assert 1.05 < first.metadata.Stereo.Reconstruction.depth_scale < 1.2
+    for other in others:
+        assert other.foil_thickness_error == 20
+        np.testing.assert_array_equal(other.points, first.points)
+    with pytest.warns(UserWarning, match="but the scan shows about"):
+        assert "the scan shows" in warnings_of(scan.reconstruct(thickness=2 * given))[0]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ({"thickness": -150}, "must be positive"),
+        ({"thickness": "150 kg"}, "no length"),
+        ({"thickness": "150 mm"}, "no foil has"),
+        ({"thickness": np.ones((4, 4))}, "one length"),
+        ({"thickness_error": 10}, "needs a thickness"),
+        ({"thickness": 150, "foil_thickness": 150}, "not both"),
+    ],
+)
+def test_an_impossible_thickness_is_refused_before_any_work(truth, arguments, message):
+    signal = as_signal(truth.stack)
+    with pytest.raises((TypeError, ValueError), match=message):
+        signal.reconstruct(60, 1, **arguments)
+    assert not signal.metadata.has_item("Stereo.Disc")
+
+
+@pytest.mark.slow
+def test_the_thickness_does_not_grow_at_a_low_dose():
+    demo, known = load_demo_scan()
+    thicknesses = []
+    for counts in (demo.data, np.random.default_rng(0).binomial(demo.data, 0.1)):
+        signal = as_signal(counts, 3.0).calibrate_disc(60).calibrate_rotation(known.scan_rotation)
+        thicknesses.append(signal.reconstruct().foil_thickness)
+    assert thicknesses[1] == pytest.approx(thicknesses[0], rel=0.1)
+
+
+@pytest.mark.slow
+def test_weights_and_device_can_be_chosen(scan, tmp_path):
+    """These weights have the form of version 0.5: no regions, fewer settings, no calibration."""
+    state = LineNet((8, 8, 8)).state_dict()
+    state = {name: value for name, value in state.items() if not name.startswith(("spot", "reg"))}
+    state["settings.0.weight"] = state["settings.0.weight"][:, :-4]
+    architecture = {"widths": [8, 8, 8], "components": 3}
+    info = {"name": "mine", "version": "1", "kind": "light_field", "architecture": architecture}
+    weights = save_weights(tmp_path / "mine.safetensors", state, info)
+    with pytest.warns(UserWarning, match="no calibration of their own"):
+        other = scan.reconstruct(device="cpu", weights=weights)
+    assert other.metadata.Stereo.Detection.weights.name == "mine"
     with pytest.raises(ValueError, match="device is 'abacus'"):
         scan.reconstruct(device="abacus")
 

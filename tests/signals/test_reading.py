@@ -9,6 +9,7 @@ import pytest
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.engines.light_field import core_networks
+from hyperspy_stereo.engines.light_field.calibration import DEFAULT_WEIGHTS, KIND
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
@@ -67,7 +68,7 @@ def test_contradictions_are_refused(loaded_anew, first_day):
 
 @pytest.mark.slow
 def test_lines_remember_the_file_of_their_weights(loaded_anew, tmp_path):
-    shipped = file_of(core_networks.DEFAULT_WEIGHTS, core_networks.KIND)
+    shipped = file_of(DEFAULT_WEIGHTS, KIND)
     for path in (shipped, shipped.with_suffix(".json")):
         shutil.copy(path, tmp_path / f"mine{path.suffix}")
     scan, mine = loaded_anew(), tmp_path / "mine.safetensors"

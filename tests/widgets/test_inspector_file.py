@@ -26,7 +26,7 @@ def scan(whole):
 
 @pytest.fixture(scope="module")
 def lines(scan):
-    return scan.reconstruct(weights="light-field-3")
+    return scan.reconstruct()
 
 
 @pytest.fixture
@@ -39,13 +39,13 @@ def middle(lines, number):
     return points[len(points) // 2]
 
 
-def write_version_2(path, scan, lines):
+def write_version_2(path, scan, lines, position):
     sizes = np.append(scan.data.shape, np.bincount(lines.line_index)).astype(np.float32)
     content = {
         "format": "hyperspy_stereo edits",
         "version": 2,
         "image": f"{zlib.crc32(sizes.tobytes()):08x}",
-        "edits": [{"tool": "delete", "positions": [middle(lines, 0)[:2].tolist()]}],
+        "edits": [{"tool": "delete", "positions": [list(position[:2])]}],
     }
     path.write_text(json.dumps(content))
 
@@ -76,10 +76,10 @@ def test_corrections_follow_a_corrected_calibration(scan, lines, path, change):
 
 
 @pytest.mark.slow
-def test_new_weights_leave_the_corrected_lines_as_they_are(scan, lines, path):
+def test_new_lines_leave_the_corrected_lines_as_they_are(scan, lines, path):
     first = scan.inspect(lines, path).delete(middle(lines, 2))
     with pytest.warns(AlignmentWarning, match="made on other lines"):
-        second = scan.inspect(scan.reconstruct(), path)
+        second = scan.inspect(scan.reconstruct(thickness=1.2 * lines.foil_thickness), path)
     np.testing.assert_array_equal(second.lines.points, first.lines.points)
     assert "made on other lines" in second.lines.metadata.Stereo.warnings[-1]
     assert second.widget is not None
@@ -102,20 +102,22 @@ def test_lines_and_files_of_another_scan_are_noticed(whole, scan, lines, path, t
 
 
 @pytest.mark.slow
-def test_a_file_of_version_2_gets_the_lines_of_its_weights(scan, lines, path):
-    write_version_2(path, scan, lines)
-    with pytest.warns(AlignmentWarning, match="with this scan step, 3 nm"):
-        wanted = scan.inspect(lines, path).lines
-    assert wanted.n_lines == lines.n_lines - 1
-    with pytest.warns(AlignmentWarning, match="traced again"):
-        editor = scan.inspect(lines.keep(lines.line_index > 0), path)
-    np.testing.assert_allclose(editor.lines.points, wanted.points, atol=1e-3)
+def test_a_file_of_version_2_is_repeated_at_its_positions(scan, lines, path):
+    write_version_2(path, scan, lines, middle(lines, 0))
+    text, deleted = path.read_text(), lines.line_lengths[0]
+    newer = scan.reconstruct(thickness=1.2 * lines.foil_thickness)
+    for start in (lines, newer):
+        with pytest.warns(AlignmentWarning, match="at their positions.*this scan step, 3 nm"):
+            corrected = scan.inspect(start, path).lines
+        assert corrected.n_lines == start.n_lines - 1
+        assert start.total_length - corrected.total_length == pytest.approx(deleted, rel=0.25)
+    assert path.read_text() == text
 
 
 @pytest.mark.slow
-def test_a_file_of_version_2_whose_lines_are_gone_says_how_to_get_them(scan, lines, path):
-    write_version_2(path, scan, lines.keep(lines.line_index > 0))
-    text = path.read_text()
-    with pytest.raises(ValueError, match="commit efe3052"):
-        scan.inspect(lines, path)
-    assert path.read_text() == text
+def test_a_step_of_version_2_that_fits_no_line_is_kept(scan, lines, path):
+    write_version_2(path, scan, lines, (500.0, 500.0))
+    editor = scan.inspect(lines, path)
+    assert editor.lines.n_lines == lines.n_lines
+    editor.delete(middle(lines, 0))
+    assert [[500, 500]] in [step["positions"] for step in json.loads(path.read_text())["edits"]]

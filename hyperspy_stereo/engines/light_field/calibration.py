@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import MISSING, dataclass, fields
 from functools import cache
 from typing import Any
 
 from hyperspy_stereo.weights.weight_files import read_info
 
-EARLIEST = "light-field-3"  # of the weights that have a calibration
-# Earlier weights and maps have these, for ways of judging a series that have been replaced.
-RETIRED = (
-    *("series_factors", "junction_fit", "trust_fit", "series_sigma_factor"),
-    *("joint_vector_fit", "joint_junction_fit"),
-)
+KIND, DEFAULT_WEIGHTS = "light_field", "light-field-5"
 
 
 @dataclass(frozen=True)
@@ -31,9 +26,6 @@ class Calibration:
         Factor on the scatter of the depths of a line's pixels: a whole line is surer than they are.
     recall_fit, precision_fit : tuple of float
         Linear regressions of the two estimates of `quality.Quality`.
-    spherical_recall_fit, spherical_precision_fit : tuple of float
-        What they miss without a corrector, from the measured aberration and its error. These are
-        fitted by ``scans uncorrected --fit``.
     thickness_factor, thickness_error : float
         Factor on the U-Net's mean thickness, and the relative standard deviation that is left.
     length_error : float
@@ -48,8 +40,8 @@ class Calibration:
         On the terms of the error of a depth in a series, which add in quadrature.
     edge_thickness_error : float
         The `thickness_error` of a field that reaches the vacuum, if the weights can tell that.
-    stretch : (float, float)
-        Factors on how far the U-Net puts cores and faces from the middle of the foil.
+    scale_error : float
+        Relative standard deviation of the scale of a scan's depths, about the middle of the foil.
     """
 
     sigma_scale: float
@@ -65,20 +57,19 @@ class Calibration:
     contact_fit: tuple[float, ...]
     joint_sigma_factors: tuple[float, ...]
     edge_thickness_error: float = 0.0
-    stretch: tuple[float, float] = (1.0, 1.0)
-    spherical_recall_fit: tuple[float, ...] = ()
-    spherical_precision_fit: tuple[float, ...] = ()
+    scale_error: float = 0.0
 
 
 @cache
 def calibration_from_text(text: str) -> Calibration:
-    """Read a calibration from JSON; what it lacks is that of the earliest weights with one."""
-    stored = read_info(EARLIEST, "light_field")["calibration"] | json.loads(text or "{}")
-    numbers: dict[str, Any] = {
-        name: tuple(value) if isinstance(value, list) else value
-        for name, value in stored.items()
-        if name not in RETIRED
-    }
+    """Read a calibration from JSON; the fits that it lacks are those of the default weights."""
+    of_default = read_info(DEFAULT_WEIGHTS, KIND)["calibration"]
+    stored = json.loads(text) if text else of_default
+    numbers: dict[str, Any] = {}
+    for field in fields(Calibration):
+        fallback = of_default[field.name] if field.default is MISSING else field.default
+        value = stored.get(field.name, fallback)
+        numbers[field.name] = tuple(value) if isinstance(value, list) else value
     return Calibration(**numbers)
 
 

@@ -12,17 +12,17 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.engines.light_field import volume
+from hyperspy_stereo.engines.light_field.calibration import KIND
 from hyperspy_stereo.engines.light_field.cores import CORES_FORMAT, CoreVolume, Survey
+from hyperspy_stereo.engines.light_field.earlier_forms import complete_volume, complete_weights
 from hyperspy_stereo.engines.light_field.features import Optics
-from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.engines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.engines.light_field.segments.focusing import Segments
 from hyperspy_stereo.engines.light_field.views import Views
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.weights.weight_files import file_of, load_weights, stamp_of
 
-KIND, DEFAULT_WEIGHTS = "light_field", "light-field-4"
-RETIRED_WEIGHTS = "light-field-1", "light-field-2"  # that stored lines may name
+RETIRED_WEIGHTS = tuple(f"light-field-{n}" for n in range(1, 5))  # that stored lines may name
 # By the identity of each living scan: the digest of the network's last inputs, and its volume.
 _last_volumes: dict[int, tuple[str, CoreVolume]] = {}
 
@@ -38,6 +38,8 @@ def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Li
     state, info = load_weights(path, KIND)
     if "components" not in info["architecture"]:
         raise ValueError(f"{path.name} is of a 3D U-Net, which cannot be run: leave weights out.")
+    if "regions" not in info["architecture"]:
+        state = complete_weights(state, info["architecture"]["widths"])
     network = trained_network(state, info["architecture"], path.stem)
     return network.eval().requires_grad_(False).to(device), info
 
@@ -48,7 +50,6 @@ def find_cores(
     optics: Optics,
     binning: int,
     show_progressbar: bool,
-    stretch: tuple[float, float],
     survey: Survey | None = None,
 ) -> CoreVolume:
     """Return the probability of a core in every voxel."""
@@ -57,7 +58,7 @@ def find_cores(
             "These weights read the images of segments, and not a whole light field. Leave weights "
             "out, or give them to virtual_stereo(segments=...).detect_dislocations()."
         )
-    return volume.find_cores(views, network, optics, binning, show_progressbar, stretch, survey)
+    return volume.find_cores(views, network, optics, binning, show_progressbar, survey)
 
 
 def stored_cores(stored: dict[str, Any]) -> CoreVolume:
@@ -72,7 +73,7 @@ def stored_cores(stored: dict[str, Any]) -> CoreVolume:
     values: dict[str, Any] = {
         name: array if array.ndim else array.item() for name, array in arrays.items()
     }
-    return CoreVolume(**values) if "faces" in values else FocalStackVolume.of(**values)
+    return CoreVolume(**complete_volume(values))
 
 
 def remembered(

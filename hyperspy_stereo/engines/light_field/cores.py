@@ -28,8 +28,8 @@ MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
 # The U-Net is unsure even of plain fringes, but a true fault reaches the second value somewhere.
 MIN_FAULT_PROBABILITY, MIN_FAULT_PEAK = 0.15, 0.5
 # Of a stored volume. The first had no number, 2 no spots, regions or calibration,
-# and 3 nothing of segments.
-CORES_FORMAT = 4
+# 3 nothing of segments, and 4 no error of the scale of its depths.
+CORES_FORMAT = 5
 MAX_PROJECTED_VOXELS = 2**21  # at once; each takes over a hundred bytes
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
 
@@ -76,6 +76,10 @@ class CoreVolume:
         Direction of the lines and sign of g.b; see `DOUBLE_ANGLE` and the names after it.
     faces : (2, h, w) ndarray
         Depth of the entrance and of the exit face below the focus; 0 outside the scan.
+    spots : (10, h, w) ndarray
+        Small loops and inclusions; see `LOOP` and the names after it. Depths are below the focus.
+    regions : (3, h, w) ndarray
+        How much of each pixel is vacuum, another grain, and under a planar fault.
     origin : (float, float)
         x and y of the volume's corner from that of the views, px of the views.
     plane_spacing : float
@@ -86,10 +90,6 @@ class CoreVolume:
         Relative standard deviation of the brightness along the band, where other bands cross it.
     is_mirrored : bool
         Whether the contrast says that the depths are mirrored, as by a wrong sign of the defocus.
-    spots : (10, h, w) ndarray, optional
-        Small loops and inclusions; see `LOOP` and the names after it. Depths are below the focus.
-    regions : (3, h, w) ndarray, optional
-        How much of each pixel is vacuum, another grain, and under a planar fault.
     calibration_text : str
         The `calibration` of the weights, as a file keeps it.
     azimuth : float
@@ -108,14 +108,14 @@ class CoreVolume:
     electrons: float
     orientation: np.ndarray
     faces: np.ndarray
+    spots: np.ndarray
+    regions: np.ndarray
     origin: tuple[float, float] = (0.0, 0.0)
     plane_spacing: float = 1.0
     spherical: float = 0.0
     spherical_error: float = 0.0
     unevenness: float = 0.0
     is_mirrored: bool = False
-    spots: np.ndarray | None = None
-    regions: np.ndarray | None = None
     calibration_text: str = ""
     azimuth: float = 0.0
     n_segments: int = 0
@@ -124,8 +124,7 @@ class CoreVolume:
     @property
     def stored(self) -> dict[str, Any]:
         """What a file keeps."""
-        values = vars(self) | {"survey": None}
-        return {name: value for name, value in values.items() if value is not None}
+        return {name: value for name, value in vars(self).items() if name != "survey"}
 
     @property
     def calibration(self) -> Calibration:
@@ -156,12 +155,12 @@ class CoreVolume:
     @property
     def searched(self) -> np.ndarray:
         """Which pixels (h, w) are `inside`, and neither vacuum nor another grain."""
-        return self.inside if self.regions is None else self.inside & is_usable(self.regions)
+        return self.inside & is_usable(self.regions)
 
     @property
     def searched_fraction(self) -> float:
         """Fraction of the field that lines were looked for in; under a boundary, in part."""
-        if self.regions is None or not self.inside.any():
+        if not self.inside.any():
             return 1.0
         other_grain = self.regions[OTHER_GRAIN][self.searched].astype(float)
         return float(
@@ -171,7 +170,7 @@ class CoreVolume:
     @property
     def has_edge(self) -> bool:
         """Whether the field reaches the vacuum, towards which the foil is a wedge."""
-        if self.regions is None or not self.inside.any():
+        if not self.inside.any():
             return False
         return bool(np.mean(self.regions[VACUUM][self.inside] > MAX_VACUUM) >= MIN_VACUUM_FRACTION)
 

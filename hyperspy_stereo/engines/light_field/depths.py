@@ -13,6 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import linalg, ndimage
 
+from hyperspy_stereo.engines.light_field.calibration import Calibration
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 from hyperspy_stereo.engines.light_field.tracing import DEPTH_GRADIENT, SIGN_GRADIENT
 from hyperspy_stereo.runtime.compiled import compiled, compiled_part
@@ -50,7 +51,7 @@ class Section:
     slopes: np.ndarray  # (n, bins) bins by which a line at each depth goes down to the next point
     faces: np.ndarray  # (2, n) depth of the entrance and the exit face
     signs: np.ndarray  # (n, bins) logit that g.b is positive for this sense, and g along y
-    sigma_scale: float  # of the `Calibration`
+    calibration: Calibration
 
     @classmethod
     def along(cls, xy: np.ndarray, cores: CoreVolume, directions: np.ndarray) -> Section:
@@ -78,7 +79,7 @@ class Section:
         is_inside = top != bottom  # `cores.inside` would compare the whole field for each path
         faces = np.where(is_inside, in_bins, [[-0.5], [n_bins - 0.5]])
         profiles /= presence[:, None]
-        return cls(xy, presence, profiles, slopes, faces, signs, cores.calibration.sigma_scale)
+        return cls(xy, presence, profiles, slopes, faces, signs, cores.calibration)
 
     def _posterior(self, jump: float) -> np.ndarray:
         """Return the probabilities (n, bins) of the depth of each point, given all others."""
@@ -170,9 +171,9 @@ class Section:
         """Return the standard deviation (n,) of a fitted depth."""
         distance = np.arange(self.profiles.shape[1]) - depth[:, None]
         variance = (self._own_profiles(depth) * distance**2).sum(axis=1)
-        return np.hypot(
-            self.sigma_scale * ndimage.gaussian_filter1d(np.sqrt(variance), 2.0), MIN_SIGMA_BINS
-        )
+        of_line = self.calibration.sigma_scale * ndimage.gaussian_filter1d(np.sqrt(variance), 2.0)
+        of_scale = self.calibration.scale_error * (depth - self.faces.mean(axis=0))
+        return np.sqrt(of_line**2 + of_scale**2 + MIN_SIGMA_BINS**2)
 
     def sign(self, depth: np.ndarray) -> float:
         """Return the mean logit that g.b is positive, for the order of the points (FS/RH)."""

@@ -11,7 +11,7 @@ field is not the crystal that the rows were laid out for.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor, nn
@@ -30,6 +30,7 @@ N_PER_SPOT = 10
 REGIONS = ("vacuum", "other grain", "planar fault")
 RARE_LOGIT = -4.0  # with which the outputs for spots and regions begin
 MIN_SCALE_PX = 0.012  # of a logistic distribution of depth
+SMALL_BLOCKS = 2, 3, 2
 CONTEXT_CELLS = 9  # side of the neighbourhood, at the coarsest level, that calibrates a cell
 
 
@@ -144,15 +145,29 @@ class _Block(nn.Module):
 
 
 class LineNet(nn.Module):
-    """From features (B, N_FEATURES, H / 2, W / 2) and settings (B, N_SETTINGS) to a `Reading`."""
+    """From features (B, N_FEATURES, H / 2, W / 2) and settings (B, N_SETTINGS) to a `Reading`.
+
+    Parameters
+    ----------
+    widths : sequence of int
+        Channels at 1/2, 1/4 and 1/8 of the resolution.
+    n_settings : int
+        Number of the settings; segments have more than a whole light field.
+    blocks : sequence of int, optional
+        Residual blocks at 1/4 of the resolution on the way down, at 1/8, and at 1/4 again. With
+        them, the settings also scale the last layers. By default the small network of segments.
+    """
 
     def __init__(
-        self, widths: Sequence[int] = (80, 128, 128), n_settings: int = N_SETTINGS
+        self,
+        widths: Sequence[int] = (80, 128, 128),
+        n_settings: int = N_SETTINGS,
+        blocks: Sequence[int] | None = None,
     ) -> None:
         super().__init__()
         fine, middle, coarse = widths
         self.widths = fine, middle, coarse
-        self.architecture = {
+        self.architecture: dict[str, Any] = {
             "widths": list(widths),
             "components": N_COMPONENTS,
             "regions": list(REGIONS),
@@ -160,7 +175,9 @@ class LineNet(nn.Module):
         self.n_settings = n_settings
         if self.reads_segments:
             self.architecture["settings"] = n_settings
-        self.knows_specimens = True  # whether its spots and regions were trained
+        if blocks is not None:
+            self.architecture["blocks"] = list(blocks)
+        n_down, n_coarse, n_up = blocks or SMALL_BLOCKS
         self.settings = nn.Sequential(
             nn.Linear(n_settings, 64), nn.SiLU(), nn.Linear(64, 2 * fine + middle + coarse)
         )
@@ -169,11 +186,11 @@ class LineNet(nn.Module):
         self.gate, self.gated = nn.Linear(fine, fine), nn.Linear(fine, fine)
         self.fine_on = _Block(fine)
         self.to_middle = nn.Conv2d(fine, middle, 2, stride=2)
-        self.middle_in = nn.Sequential(_Block(middle, True), _Block(middle, True))
+        self.middle_in = nn.Sequential(*(_Block(middle, True) for _ in range(n_down)))
         self.to_coarse = nn.Conv2d(middle, coarse, 2, stride=2)
-        self.coarse = nn.Sequential(*(_Block(coarse, True, number < 2) for number in range(3)))
+        self.coarse = nn.Sequential(*(_Block(coarse, True, k < 2) for k in range(n_coarse)))
         self.from_coarse = nn.Linear(coarse, 4 * middle)
-        self.middle_out = nn.Sequential(_Block(middle, True), _Block(middle, True))
+        self.middle_out = nn.Sequential(*(_Block(middle, True) for _ in range(n_up)))
         self.from_middle = nn.Linear(middle, 4 * fine)
         self.fine_out = _Block(fine)
         self.hidden = nn.Linear(fine, 2 * fine)
@@ -182,6 +199,13 @@ class LineNet(nn.Module):
         self.scan_head = nn.Linear(coarse, 1)
         self.spot_head = nn.Linear(2 * fine, 4 * N_PER_SPOT)
         self.region_head = nn.Linear(middle, len(REGIONS))
+        # They turn a depth that is read from the contrast, in nm, into px of parallax.
+        self.gains: nn.Sequential | None = None
+        if blocks is not None:
+            last_layer = nn.Linear(64, 2 * fine + middle)
+            nn.init.zeros_(last_layer.weight)
+            nn.init.zeros_(last_layer.bias)
+            self.gains = nn.Sequential(nn.Linear(n_settings, 64), nn.SiLU(), last_layer)
         self._initialise()
         self.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
 
@@ -204,17 +228,6 @@ class LineNet(nn.Module):
         components[..., 1] = torch.linspace(-0.6, 0.6, N_COMPONENTS)
         components[..., 2] = -1.0
 
-    def completed(self, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
-        """Return weights that lack spots, regions or some settings, in the shapes of this network.
-
-        They give the same lines, as the settings that they lack get no weight.
-        """
-        own = self.state_dict()
-        heads = {name: own[name] for name in own if name.startswith(("spot_head", "region_head"))}
-        known = state["settings.0.weight"]
-        first_layer = functional.pad(known, (0, self.n_settings - known.shape[1]))
-        return {**heads, **state, "settings.0.weight": first_layer}
-
     def forward(self, features: Tensor, settings: Tensor) -> Reading:
         fine_width, middle_width, coarse_width = self.widths
         parts = [fine_width, fine_width, middle_width, coarse_width]
@@ -229,10 +242,14 @@ class LineNet(nn.Module):
         fine = self.fine_out(fine + _enlarged(self.from_middle(middle)))
         hidden = functional.silu(self.hidden(_normalised(fine)))
         inversion = self.scan_head(_normalised(coarse))[..., 0]
-        middle = _normalised(middle)
+        for_faces = middle = _normalised(middle)
+        if self.gains is not None:
+            gains = 1 + self.gains(settings)[:, None, None]
+            hidden = hidden * gains[..., : 2 * fine_width]
+            for_faces = middle * gains[..., 2 * fine_width :]
         return Reading(
             _enlarged(self.pixel_head(hidden)),
-            self.face_head(middle),
+            self.face_head(for_faces),
             inversion,
             _enlarged(self.spot_head(hidden)),
             self.region_head(middle),
@@ -241,7 +258,7 @@ class LineNet(nn.Module):
 
 def trained_network(state: Mapping[str, Tensor], architecture: Mapping, name: str) -> LineNet:
     """Return the network of some weights; `name` is what an error calls them."""
-    network = LineNet(architecture["widths"], architecture.get("settings", N_SETTINGS))
-    network.knows_specimens = "regions" in architecture
-    restore(network, state if network.knows_specimens else network.completed(state), name)
+    n_settings = architecture.get("settings", N_SETTINGS)
+    network = LineNet(architecture["widths"], n_settings, architecture.get("blocks"))
+    restore(network, state, name)
     return network

@@ -26,20 +26,7 @@ DEPTH_STD_BINS, DEPTH_STD_PER_SIGMA = 2.0, 0.8
 GAP_COST, EMPTY_GAP_COST = 0.05, 0.6
 CLEAR_PRESENCE = 0.6  # from which a gap does not count as empty
 SIGN_TRUST = 0.9  # the probabilities of the sign of g.b are not taken as surer than this
-
-
-@dataclass(frozen=True)
-class Rules:
-    """When two stretches count as one dislocation."""
-
-    max_cost: float = 1.8  # of a link
-    min_sign_logit: float = 0.7  # a path is cut where g.b changes its sign, so surely on both sides
-    face_bins: float = 2.0  # an end this near to a face leaves the foil, and meets no other line
-
-
-# Of the weights that know no regions. Files of corrections were made on their lines, and contain
-# only positions, so these lines must stay as they are.
-EARLIER_RULES = Rules(max_cost=3.0, min_sign_logit=np.inf, face_bins=-np.inf)
+MAX_COST = 1.8  # of a link
 
 
 @dataclass(frozen=True, eq=False)
@@ -97,7 +84,7 @@ def cut_at_meetings(shared: np.ndarray, jumps: np.ndarray) -> list[tuple[slice, 
     return pieces
 
 
-def linked(pieces: list[Piece], presence: np.ndarray, max_cost: float) -> list[np.ndarray]:
+def linked(pieces: list[Piece], presence: np.ndarray) -> list[np.ndarray]:
     """Join pieces end to end, the likeliest pairs first; return the paths (n, 2) of whole lines."""
     if not pieces:
         return []
@@ -107,7 +94,7 @@ def linked(pieces: list[Piece], presence: np.ndarray, max_cost: float) -> list[n
     pairs = cKDTree(tips).query_pairs(MAX_GAP_PX, output_type="ndarray")
     costs = np.array([_cost(ends[one], ends[other], presence) for one, other in pairs])
     partner: dict[int, int] = {}
-    for one, other in pairs[np.argsort(costs, kind="stable")][: np.sum(costs < max_cost)].tolist():
+    for one, other in pairs[np.argsort(costs, kind="stable")][: np.sum(costs < MAX_COST)].tolist():
         is_short_circuit = one // 2 == other // 2 and len(ends[one].voxels) < 2 * END_POINTS
         if one not in partner and other not in partner and not is_short_circuit:
             partner[one], partner[other] = other, one

@@ -60,8 +60,6 @@ class Loop:
 
 def find_loops(cores: CoreVolume, min_probability: float) -> list[Loop]:
     """Return the small loops of a volume, the likeliest first."""
-    if cores.spots is None:
-        return []
     probability = cores.spots[LOOP] * (cores.spots[LOOP] > cores.spots[INCLUSION])
     loops = []
     for row, column in _peaks(probability, min_probability):
@@ -84,8 +82,6 @@ def find_loops(cores: CoreVolume, min_probability: float) -> list[Loop]:
 
 def count_inclusions(cores: CoreVolume) -> int:
     """Return the number of precipitates and cavities that a volume shows."""
-    if cores.spots is None:
-        return 0
     probability = cores.spots[INCLUSION] * (cores.spots[INCLUSION] >= cores.spots[LOOP])
     return len(_peaks(probability, INCLUSION_PROBABILITY))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
 from dataclasses import dataclass
 
 import numpy as np
@@ -14,11 +13,7 @@ from hyperspy_stereo.engines.light_field import linking
 from hyperspy_stereo.engines.light_field.cores import INCLUSION, CoreVolume
 from hyperspy_stereo.engines.light_field.depths import Section
 from hyperspy_stereo.engines.light_field.loops import Loop, find_loops
-from hyperspy_stereo.engines.light_field.record.quality import (
-    Quality,
-    allow_for_aberration,
-    quality_features,
-)
+from hyperspy_stereo.engines.light_field.record.quality import Quality, quality_features
 from hyperspy_stereo.engines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
@@ -36,6 +31,8 @@ MIN_LOOP_POINTS, CLOSED_PX = 10, 1.5  # a line whose ends are nearer is a loop
 LOOP_CONFIDENCE_FACTOR = 0.8  # on the least confidence: an unsure centre is spread over pixels
 EDGE_PX = 4.0  # a line that ends nearer to the edge of what was searched goes on beyond it
 JUNCTION_PX, JUNCTION_BINS = 4.0, 3.0  # an end this near to another line meets it
+FACE_BINS = 2.0  # an end this near to a face leaves the foil, and meets no other line
+MIN_SIGN_LOGIT = 0.7  # a path is cut where g.b changes its sign, so surely on both sides
 
 
 @dataclass(frozen=True, eq=False)
@@ -57,7 +54,6 @@ def lines_from_cores(
     convergence_angle: float,
     min_confidence: float = 0.5,
     min_length: float | None = None,
-    reason_to_reject: Callable[[np.ndarray, float], str | None] | None = None,
 ) -> tuple[LineSet, Quality | None]:
     """Trace the lines of a volume, and keep those that are long and probable.
 
@@ -75,9 +71,6 @@ def lines_from_cores(
         Shortest line as seen in the image, in the units of `geometry`; by default 6 px. A
         small loop of a smaller circumference is only counted, as too small to tell; so is
         one that may be a precipitate.
-    reason_to_reject : callable, optional
-        Is given the voxels of each line, and the fraction that both halves of the electrons show.
-        It says why that is no line, or returns None.
 
     Returns
     -------
@@ -111,13 +104,11 @@ def lines_from_cores(
             tally["too short"] += size
         elif is_faint or line.presence.mean() < min_confidence:
             tally["low confidence"] += size
-        elif reason_to_reject and (reason := reason_to_reject(line.voxels, fraction)):
-            tally[reason] += size
         else:
             tally[CONFIRMED] += fraction * size
             tally[UNCONFIRMED] += (1 - fraction) * size
             lines.append(line)
-    _meet_at_junctions(lines, _rules_for(cores).face_bins)
+    _meet_at_junctions(lines)
     lines += rings
     if cores.n_segments:
         del tally[UNCONFIRMED]
@@ -142,8 +133,7 @@ def lines_from_cores(
     clutter = _clutter_at(joined("voxels"), cores)
     features = quality_features(joined("right"), joined("presence"), clutter)
     coverage = len(clutter) / int(cores.searched.sum())
-    quality = Quality.estimate(features, coverage, cores.calibration)
-    return network, allow_for_aberration(quality, cores, convergence_angle)
+    return network, Quality.estimate(features, coverage, cores.calibration)
 
 
 def _ring_of(loop: Loop, bins_per_px: float, tolerance: float) -> _Line:
@@ -155,8 +145,6 @@ def _ring_of(loop: Loop, bins_per_px: float, tolerance: float) -> _Line:
 
 def _clutter_at(voxels: np.ndarray, cores: CoreVolume) -> np.ndarray:
     """Return how probable (n,) it is that something else than a line shows at some voxels."""
-    if cores.regions is None or cores.spots is None:
-        return np.zeros(len(voxels))
     inclusions = ndimage.maximum_filter(cores.spots[INCLUSION], 5)
     clutter = np.maximum(cores.regions.max(axis=0), inclusions)
     return ndimage.map_coordinates(clutter, voxels.T[1::-1], order=0, mode="nearest")
@@ -202,12 +190,10 @@ def _shown_by_both_halves(cores: CoreVolume) -> np.ndarray:
 def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) -> list[np.ndarray]:
     """Trace the ridges, cut them wherever they may have strayed, and link the pieces anew."""
     paths = [smoothed_path(path[:, :2]) for path in trace_ridges(cores.probability, directions)]
-    pieces, rules = [], _rules_for(cores)
+    pieces = []
     for path, shared in zip(paths, linking.is_shared(paths), strict=True):
         whole_section = Section.along(path, cores, directions)
-        jumps = np.union1d(
-            whole_section.jumps(), whole_section.changes_of_sign(rules.min_sign_logit)
-        )
+        jumps = np.union1d(whole_section.jumps(), whole_section.changes_of_sign(MIN_SIGN_LOGIT))
         for whole, part in linking.cut_at_meetings(shared, jumps):
             section = Section.along(path[part], cores, directions)
             depth = section.fitted_depth(bins_per_px, shared[part])
@@ -216,12 +202,8 @@ def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) 
             pieces.append(
                 linking.Piece(voxels, section.sigma(depth), section.sign(depth), *trimmed)
             )
-    paths = linking.linked(pieces, cores.probability.sum(axis=0), rules.max_cost)
+    paths = linking.linked(pieces, cores.probability.sum(axis=0))
     return [smoothed_path(path) for path in paths if len(path) >= MIN_POINTS]
-
-
-def _rules_for(cores: CoreVolume) -> linking.Rules:
-    return linking.EARLIER_RULES if cores.regions is None else linking.Rules()
 
 
 def smoothed_path(path: np.ndarray) -> np.ndarray:
@@ -231,7 +213,7 @@ def smoothed_path(path: np.ndarray) -> np.ndarray:
     return ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
 
 
-def _meet_at_junctions(lines: list[_Line], face_bins: float) -> None:
+def _meet_at_junctions(lines: list[_Line]) -> None:
     """Move each end that lies next to a line that is longer onto that line, in place."""
     if len(lines) < 2:
         return
@@ -246,7 +228,7 @@ def _meet_at_junctions(lines: list[_Line], face_bins: float) -> None:
             (line.voxels, line.voxels[::-1]), line.from_face[[0, -1]], strict=True
         ):
             near = [k for k in tree.query_ball_point(voxels[0] * scale, 1.0) if k < starts[number]]
-            if near and from_face > face_bins:
+            if near and from_face > FACE_BINS:
                 nearest = near[np.linalg.norm((points[near] - voxels[0]) * scale, axis=1).argmin()]
                 fade = np.linspace(1, 0, min(6, len(voxels) // 2), endpoint=False)
                 voxels[: len(fade)] += fade[:, None] * (points[nearest] - voxels[0])

@@ -144,8 +144,6 @@ class ScanCores:
 
     def is_slab(self, xy: np.ndarray) -> np.ndarray:
         """Return which positions (n, 2) show one crystal between two faces, and no wedge."""
-        if self.cores.regions is None:
-            return np.ones(len(xy), bool)
         vacuum, other_grain = (self._read(region, xy) for region in self.cores.regions[:FAULT])
         is_crystal = vacuum + other_grain < MAX_OTHER_MATTER
         if not is_crystal.any():
@@ -168,8 +166,6 @@ class ScanCores:
     def _core_and_other_matter(self) -> tuple[np.ndarray, np.ndarray]:
         regions, spots = self.cores.regions, self.cores.spots
         core = ndimage.maximum_filter(self.cores.probability.sum(axis=0), 3)
-        if regions is None or spots is None:
-            return core, np.zeros_like(core)
         other = np.maximum(regions.max(axis=0), spots[INCLUSION])
         return core, ndimage.maximum_filter(other, 2 * int(SPREAD_PX) + 1)
 

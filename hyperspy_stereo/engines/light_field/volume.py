@@ -17,7 +17,6 @@ from hyperspy_stereo.engines.light_field.cores import (
     FAULT,
     LOOP_DEPTH,
     LOOP_PLANE,
-    LOOP_SCALE,
     MAX_VACUUM,
     CoreVolume,
     Survey,
@@ -101,29 +100,6 @@ class _Tile:
     spots: Tensor
     regions: Tensor
 
-    def stretched(self, of_cores: float, of_faces: float) -> _Tile:
-        """Return the tile with all depths further from the middle of the foil, by two factors.
-
-        The network leans towards that middle. Contrast repeats with the height above the exit
-        face, so that a fit which starts from a foil that is too thin settles on wrong fringes.
-        """
-        middle = self.faces.mean(dim=0)
-
-        def moved(mixture: Mixture) -> Mixture:
-            depth = torch.lerp(middle[..., None], mixture.depth, of_cores)
-            return mixture._replace(depth=depth, scale=of_cores * mixture.scale)
-
-        spots = self.spots.clone()
-        spots[LOOP_DEPTH] = torch.lerp(middle, spots[LOOP_DEPTH], of_cores)
-        spots[LOOP_SCALE] *= of_cores
-        return replace(
-            self,
-            whole=[moved(mixture) for mixture in self.whole],
-            halves=[moved(mixture) for mixture in self.halves],
-            faces=torch.lerp(middle, self.faces, of_faces),
-            spots=spots,
-        )
-
 
 def find_cores(
     views: Views | Segments,
@@ -131,14 +107,12 @@ def find_cores(
     optics: Optics,
     binning: int = 1,
     show_progressbar: bool = False,
-    stretch: tuple[float, float] = (1.0, 1.0),
     survey: Survey | None = None,
 ) -> CoreVolume:
     """Focus the light field on the foil, and read it tile by tile.
 
     The views are binned by `binning`, and further where the foil is too deep for the network.
-    `stretch` is that of the weights' `Calibration`. The views of half of the electrons take the
-    `survey` of all, and are not halved again.
+    The views of half of the electrons take the `survey` of all, and are not halved again.
     """
     has_halves = survey is None and isinstance(views, Views)
     if survey is not None and isinstance(views, Views):
@@ -152,10 +126,8 @@ def find_cores(
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
     progress = counted(areas, "Tiles", show_progressbar)
     read_tile = partial(_read_tile, field, network, binned_optics, has_halves=has_halves)
-    tiles = [read_tile(area, survey.middle).stretched(*stretch) for area in progress]
+    tiles = [read_tile(area, survey.middle) for area in progress]
     cores = _volume_of(tiles, field, brightness_of(views.counts, binning), binned_optics.defocus)
-    if not network.knows_specimens:
-        cores = replace(cores, spots=None, regions=None)
     if isinstance(field, SegmentField):
         cores = replace(cores, n_segments=len(field.contrast))
     else:
@@ -359,7 +331,7 @@ def _read(
         of_loops = spots.depth + plane, spots.scale, spots.log_diameter
         spot_images = torch.stack([*centres, *of_loops, *(spots.plane * signs[:5]).unbind(dim=-1)])
 
-        regions = output.regions[0].cpu().sigmoid() * network.knows_specimens
+        regions = output.regions[0].cpu().sigmoid()
         faces = _enlarged(output.faces[0, ..., :2].cpu().flip(axes)) + plane
         is_crystal = (1 - regions[..., :FAULT].sum(dim=-1)).clamp(min=MIN_CRYSTAL)
         inside = functional.avg_pool2d(features[None, -1:], STRIDE // 2)[0, 0]
@@ -461,10 +433,9 @@ def _binned(
 def _mirrored_in_depth(cores: CoreVolume) -> CoreVolume:
     """Return a volume that was read upside down in the frame of the calibration."""
     signs = np.array([1, 1, 1, 1, -1, -1, 1], np.float16)[:, None, None, None]
-    spots = None if cores.spots is None else cores.spots.copy()
-    if spots is not None:
-        spots[LOOP_DEPTH] *= -1
-        spots[LOOP_PLANE][2:4] *= -1
+    spots = cores.spots.copy()
+    spots[LOOP_DEPTH] *= -1
+    spots[LOOP_PLANE][2:4] *= -1
     return replace(
         cores,
         spots=spots,

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 
 from hyperspy_stereo.geometry.lengths import Length, as_foil_thickness, as_length
 from hyperspy_stereo.runtime.arguments import real_number
-from hyperspy_stereo.runtime.units import MAX_PIXEL_NM, METRES
+from hyperspy_stereo.runtime.units import MAX_PIXEL_NM, METRES, length_name
 
 MIN_WORKING_PIXEL_NM = 0.04  # lines are about five of these wide
 
@@ -27,6 +29,25 @@ def check_line_limits(
         if min_length < 0:
             raise ValueError(f"min_length must not be negative, got {min_length:g}.")
     return confidence, min_length
+
+
+def read_measured_thickness(
+    thickness: Any, error: Length, foil_thickness: Length | None, units: object
+) -> tuple[float, float] | None:
+    """Return the arguments ``thickness`` and ``thickness_error`` in `units`, if they are given."""
+    if thickness is None:
+        if error:
+            raise ValueError('thickness_error needs a thickness, such as thickness="150 nm".')
+        return None
+    from hyperspy_stereo.lines.projected.foil import Thickness, is_map
+
+    if foil_thickness is not None:
+        raise ValueError("Give thickness or foil_thickness, not both: the first does all.")
+    if isinstance(thickness, tuple | list) and len(thickness) == 2 and not error:
+        thickness, error = thickness
+    if is_map(thickness):
+        raise TypeError('thickness is the mean over the field: one length, such as "150 nm".')
+    return Thickness(thickness, error, length_name(units) or "px", None).over()
 
 
 def check_dislocation_pixel(pixel_size: float, units: str, scale: float = 1.0) -> None:

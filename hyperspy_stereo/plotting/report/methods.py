@@ -26,7 +26,7 @@ from hyperspy_stereo.plotting.report.series_methods import (
 )
 from hyperspy_stereo.runtime.doubt_records import doubt_codes_in_record
 from hyperspy_stereo.runtime.doubts import DoubtCode
-from hyperspy_stereo.runtime.provenance import is_from_light_field
+from hyperspy_stereo.runtime.provenance import is_from_light_field, stereo_entry
 from hyperspy_stereo.runtime.summaries import describe_explained
 
 WORKS = {
@@ -388,6 +388,8 @@ def _density(network: Any) -> list[str]:
         else "surfaces as the U-Net located them"
     )
     source = "that was given" if is_set else f"between the {faces}"
+    if (scale := stereo_entry(network, "Reconstruction", "depth_scale", default=1.0)) != 1:
+        source += f" along the beam, and for which the depths were scaled by {scale:.2f}"
     volume, shown_by = "the searched volume", "g shows"
     if network.series is not None:
         volume = f"the volume that all {recording_noun(network)}s share"

@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.engines.light_field.calibration import DEFAULT_WEIGHTS
 from hyperspy_stereo.engines.light_field.cores import CORES_FORMAT, CoreVolume
-from hyperspy_stereo.engines.light_field.focal_stack import rules
-from hyperspy_stereo.engines.light_field.focal_stack.converted import FocalStackVolume
-from hyperspy_stereo.engines.light_field.reconstruction import lines_from_cores
+from hyperspy_stereo.engines.light_field.depth_scale import scale_to_thickness
+from hyperspy_stereo.engines.light_field.reconstruction import MIN_LENGTH_PX, lines_from_cores
 from hyperspy_stereo.engines.light_field.record.kept_images import make_source_images
-from hyperspy_stereo.engines.light_field.record.quality import Quality
+from hyperspy_stereo.engines.light_field.record.quality import allow_for_rotation
 from hyperspy_stereo.engines.light_field.record.traced_record import (
     describe_traced,
     judge_traced,
+    thickness_per_px,
     warn_if_unlike_training,
 )
 from hyperspy_stereo.files.axes import grid_of
 from hyperspy_stereo.geometry.affine import as_affine
-from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.image.inputs.checks import finite_image
 from hyperspy_stereo.lines.record import source_images
 from hyperspy_stereo.lines.record.source_images import SourceImages
@@ -114,13 +114,12 @@ def read_cores(
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Return what `detect_cores` does, for the `arrays` of a light field or of segments."""
     from hyperspy_stereo.engines.light_field import core_networks
-    from hyperspy_stereo.engines.light_field.calibration import calibration_from_text
     from hyperspy_stereo.engines.light_field.features import Optics
     from hyperspy_stereo.engines.light_field.views import choose_binning
     from hyperspy_stereo.neural.device import device_for_volumes
 
     device = device_for_volumes(settings.get("device"))
-    weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
+    weights = settings.get("weights", DEFAULT_WEIGHTS)
     network, info = core_networks.load_network(weights, device)
     shape = views.axes_manager.signal_shape
     pixel_size, units = views._image_axes()
@@ -129,18 +128,16 @@ def read_cores(
     optics = Optics(step_nm, float(angle), voltage=plausible_voltage(views), band_width=band_width)
     binning = choose_binning(step_nm, shape)
     show = shows_progress(show_progressbar)
-    calibration_text = json.dumps(info["calibration"]) if "calibration" in info else ""
-    stretch = calibration_from_text(calibration_text).stretch
-    find = partial(core_networks.find_cores, arrays, network, optics, binning, show, stretch)
-    inputs = *vars(arrays).values(), optics, binning, info["sha256"], stretch
+    find = partial(core_networks.find_cores, arrays, network, optics, binning, show)
+    inputs = *vars(arrays).values(), optics, binning, info["sha256"]
     survey = views.metadata.get_item(SURVEY_OF_WHOLE)
     if scan is None or survey is not None:
         cores = find(survey)
     else:
         cores = core_networks.remembered(scan, inputs, find)
-    if calibration_text:
-        cores = replace(cores, calibration_text=calibration_text)
-    elif isinstance(network, core_networks.LineNet):
+    if "calibration" in info:
+        cores = replace(cores, calibration_text=json.dumps(info["calibration"]))
+    else:
         report_doubt(
             f"The weights {info['name']!r} have no calibration of their own, so that sigma and all "
             "probabilities are those of other weights. In a checkout of the sources, fit it with "
@@ -205,21 +202,24 @@ def traced_network(
     min_confidence: float,
     min_length: float | None,
     source: SourceImages | None = None,
+    thickness: tuple[float, float] | None = None,
 ) -> tuple[DislocationNetwork, dict[str, Any]]:
     """Trace the lines of a volume in the frame of `views`, and warn if they are poor.
 
     Also return what to record: the limits by which a line was kept, and the estimated scores.
-    The lines keep the images `source`, or else those of the views.
+    The lines keep the images `source`, or else those of the views. A measured `thickness`, with
+    its error, sets the scale of the depths of a whole light field.
     """
-    from hyperspy_stereo.engines.light_field.reconstruction import MIN_LENGTH_PX
-    from hyperspy_stereo.engines.light_field.record.quality import allow_for_rotation
-
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
+    pixel_size, units = views._image_axes()
     if min_length is None:
-        min_length = MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
-    network, quality, record = _trace_lines(
-        cores, views.view_geometry, angle, min_confidence, min_length
-    )
+        min_length = MIN_LENGTH_PX * cores.binning * pixel_size
+    record: dict[str, Any] = {"min_confidence": min_confidence, "min_length": min_length}
+    if thickness is not None and cores.thickness > 0 and not cores.n_segments:
+        seen = cores.thickness * thickness_per_px(cores, pixel_size, angle)
+        cores, record["depth_scale"] = scale_to_thickness(cores, seen, *thickness, units)
+    lines, quality = lines_from_cores(cores, views.view_geometry, angle, min_confidence, min_length)
+    network = DislocationNetwork._of(lines)
     has_images = not views.metadata.has_item(CORES) or views.metadata.has_item(ATTACHED_IMAGES)
     if source is None and has_images:
         source = keep_images(views, cores, network.points / network.pixel_size)
@@ -289,23 +289,3 @@ def keep_images(
 def in_disc_radii(views: ViewStack) -> np.ndarray:
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     return np.tan(views.incidence / 1000) / np.tan(angle / 1000)
-
-
-def _trace_lines(
-    cores: CoreVolume,
-    geometry: ViewGeometry,
-    convergence_angle: float,
-    min_confidence: float,
-    min_length: float,
-) -> tuple[DislocationNetwork, Quality | None, dict[str, Any]]:
-    """Return what `lines_from_cores` does, and the limits by which a line was kept."""
-    limits = {"min_confidence": min_confidence, "min_length": min_length}
-    trace = partial(
-        lines_from_cores, cores, geometry, convergence_angle, min_confidence, min_length
-    )
-    if not isinstance(cores, FocalStackVolume):
-        lines, quality = trace()
-        return DislocationNetwork._of(lines), quality, limits
-    lines, _ = trace(partial(rules.reason_to_reject, cores))  # its quality was never calibrated
-    limits["min_confirmed_fraction"] = rules.MIN_CONFIRMED_FRACTION
-    return DislocationNetwork._of(lines), None, limits

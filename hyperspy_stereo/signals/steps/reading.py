@@ -8,11 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.engines.light_field.calibration import DEFAULT_WEIGHTS, KIND
+from hyperspy_stereo.engines.light_field.depth_scale import stretch_volume
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.runtime.doubt_records import add_doubts, doubt_codes_of, withdraw_doubts
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
+from hyperspy_stereo.runtime.provenance import stereo_entry
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning
 from hyperspy_stereo.scan.calibration import scan_state
 from hyperspy_stereo.signals.renewal import renewing
@@ -34,6 +37,7 @@ class ScanReading:
 
     scan: Diffraction4DStereo
     settings: dict[str, Any]  # weights and device, as `light_field.detect_cores` takes them
+    depth_scale: float = 1.0  # by which a measured thickness has stretched the lines
 
     @classmethod
     def of(
@@ -46,11 +50,12 @@ class ScanReading:
             _restore_band(scan, record["Disc"])
         if "scan_rotation" in record:
             _restore_rotation(scan, lines, record)
-        return cls(scan, _network_settings(lines))
+        return cls(scan, {}).with_network_of(lines)
 
     def with_network_of(self, lines: DislocationNetwork) -> ScanReading:
         """Return the same reading by the U-Net that other lines of the scan come from."""
-        return ScanReading(self.scan, _network_settings(lines))
+        depth_scale = stereo_entry(lines, "Reconstruction", "depth_scale", default=1.0)
+        return ScanReading(self.scan, _network_settings(lines), depth_scale)
 
     def cores(
         self, step: float, direction: str | float = "auto", rotation: float | None = None
@@ -61,6 +66,7 @@ class ScanReading:
     def cores_of(self, views: ViewStack, step: float) -> ScanCores:
         """Return the `cores` in a light field of the scan."""
         cores, _ = light_field.detect_cores(views, self.settings, False, self.scan)
+        cores = stretch_volume(cores, self.depth_scale)
         angle = float(self.scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)
 
@@ -142,11 +148,7 @@ def _check_rotation(scan: Diffraction4DStereo, record: dict[str, Any]) -> None:
 
 def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
     """Return the weights and the device that lines were found with, if they can be used here."""
-    from hyperspy_stereo.engines.light_field.core_networks import (
-        DEFAULT_WEIGHTS,
-        KIND,
-        RETIRED_WEIGHTS,
-    )
+    from hyperspy_stereo.engines.light_field.core_networks import RETIRED_WEIGHTS
     from hyperspy_stereo.neural.device import checked_device
     from hyperspy_stereo.weights.weight_files import read_info
 

@@ -30,6 +30,7 @@ def read_lines(scan: Signal2D, azimuth: float, band: dict, flip: bool) -> LineEv
     The `azimuth` and the `band` are those of the Kikuchi line on the detector.
     """
     from hyperspy_stereo.engines.light_field import core_networks
+    from hyperspy_stereo.engines.light_field.calibration import DEFAULT_WEIGHTS
     from hyperspy_stereo.engines.light_field.features import Optics
     from hyperspy_stereo.engines.light_field.line_net import LineNet
     from hyperspy_stereo.engines.light_field.rotation import try_rotations
@@ -58,7 +59,7 @@ def read_lines(scan: Signal2D, azimuth: float, band: dict, flip: bool) -> LineEv
     if "edges" in band:
         width = float(angle * np.ptp(band["edges"]) / frames.disc.radius / EDGES_PER_BAND_WIDTH)
     optics = Optics(step, angle, voltage=scan_state.plausible_voltage(scan), band_width=width)
-    network, _ = core_networks.load_network(core_networks.DEFAULT_WEIGHTS, "cpu")
+    network, _ = core_networks.load_network(DEFAULT_WEIGHTS, "cpu")
     assert isinstance(network, LineNet)
     evidence = try_rotations(views, network, optics, binning)
     return None if evidence is None else evidence.rotated(azimuth if flip else -azimuth)

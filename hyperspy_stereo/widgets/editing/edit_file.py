@@ -146,7 +146,7 @@ class EditFile:
         """Whether the file has corrections, but is of a version that does not store their lines."""
         return self._content is not None and self._content["version"] in SOURCES_WITHOUT_LINES
 
-    def has_checksum_of(self, array: np.ndarray) -> bool:
+    def _has_checksum_of(self, array: np.ndarray) -> bool:
         """Return whether a file that `lacks_lines` was made for this array."""
         assert self._content is not None
         values = np.ascontiguousarray(np.nan_to_num(array), np.float32)
@@ -268,8 +268,11 @@ class EditFile:
         """Say what is assumed in repeating the positions of a file that has nothing else."""
         if self.source == "scan":
             step = f"{lines.view_geometry.scan_step:g} {lines.units}"
-            assumption = f"They are right if they were made with this scan step, {step}"
-        elif self.has_checksum_of(image):
+            assumption = (
+                "They are repeated at their positions, which on the lines of a newer network can "
+                f"miss or hit another line, and are right only with this scan step, {step}"
+            )
+        elif self._has_checksum_of(image):
             assumption = "They are right if they were made with the same weights and settings"
         else:
             assumption = (

@@ -132,13 +132,7 @@ class Inspector(Editor):
             scan, lines if other is None else other.own_lines, show_progressbar
         )
         bright_field = bright_field_of(scan)
-        if file is None:
-            saved = Corrections(lines)
-        elif file.lacks_lines:
-            earlier = origin.lines_of_earlier_file(file, scan, lines, show_progressbar)
-            saved = file.corrections_for(earlier, bright_field)
-        else:
-            saved = file.corrections_for(lines, bright_field)
+        saved = Corrections(lines) if file is None else file.corrections_for(lines, bright_field)
         start = saved.start
         if other is not None and start is not lines:  # their series may be registered otherwise
             other = OtherScan.of(start, other.index, other.own_lines)

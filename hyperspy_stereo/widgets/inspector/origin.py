@@ -1,8 +1,6 @@
-"""Whether lines belong to a scan, and which lines a file that has only positions was made on."""
+"""Whether lines belong to a scan."""
 
 from __future__ import annotations
-
-from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage
@@ -10,21 +8,12 @@ from scipy import ndimage
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.record.stored_lines import with_typed_thickness
-from hyperspy_stereo.runtime.doubt_records import add_doubts
-from hyperspy_stereo.runtime.doubts import Doubt, report_doubt, report_doubts
+from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import AlignmentWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
-from hyperspy_stereo.widgets.editing.edit_file import EditFile
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 MIN_CORE_PROBABILITY = 0.3  # within a voxel of a point, at any depth
 MIN_FRACTION_ON_CORES = 0.8  # of the points; in a dense foil, up to 0.7 are by chance
-# The default weights and the last commit of the files that do not contain their lines.
-EARLIER_WEIGHTS = "light-field-3"
-EARLIER_COMMIT = "efe3052"
 
 
 def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: ScanCores) -> None:
@@ -58,39 +47,6 @@ def check_on_cores(lines: DislocationNetwork, cores: ScanCores) -> None:
             "lines are not of another area.",
             AlignmentWarning,
         )
-
-
-def lines_of_earlier_file(
-    file: EditFile, scan: Diffraction4DStereo, lines: DislocationNetwork, progress: bool | None
-) -> DislocationNetwork:
-    """Return the lines for a file that `lacks_lines`: the given ones, or those traced as then."""
-
-    def fits(candidate: DislocationNetwork) -> bool:
-        return file.has_checksum_of(np.append(scan.data.shape, np.bincount(candidate.line_index)))
-
-    if fits(lines):
-        return lines
-    settings = lines.provenance.get("Stereo", {}).get("Reconstruction", {})
-    limits = {name: settings[name] for name in ("min_confidence", "min_length") if name in settings}
-    earlier = scan.reconstruct(show_progressbar=progress, weights=EARLIER_WEIGHTS, **limits)
-    name = file.path.name
-    if not fits(earlier):
-        raise ValueError(
-            f"The corrections in {name} were made on other lines or on another scan, and the file "
-            "does not contain those lines. It is left as it is. If you saved them, give them: "
-            f'DislocationNetwork.load("lines.npz"). If not, install the commit {EARLIER_COMMIT} '
-            "of hyperspy_stereo in another environment (git checkout "
-            f"{EARLIER_COMMIT}; pip install .), run the same cell there, and keep its result by "
-            'editor.lines.save("corrected.npz"). Load that here, and inspect it with a new file.'
-        )
-    doubt = Doubt(
-        f"The corrections in {name} were made on other lines than these. The inspector has those "
-        f'lines, traced again with the weights "{EARLIER_WEIGHTS}". To correct the new lines '
-        "instead, give another file.",
-        AlignmentWarning,
-    )
-    report_doubts([doubt])
-    return add_doubts(with_typed_thickness(earlier, lines), "edit", [doubt])
 
 
 def _fraction_on_cores(lines: DislocationNetwork, cores: ScanCores) -> float:

@@ -12,14 +12,12 @@ from hyperspy_stereo.engines.light_field.cores import CoreVolume
 POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
 MIN_STATED_RECALL = 0.85  # a lower estimate errs by more than 0.1 on independent scans
 LIMITS = 0.05, 0.95  # of an estimate
-MIN_C3_PX = 3e4  # of a lens without a corrector; this is 0.1 mm at a usual step
-MAX_LOWERING = 0.4  # by its aberration
 # Over this range of its sigma, a rotation becomes arbitrary, and depths as good as a constant one.
 UNSURE_ROTATION_DEG, AT_ANY_ROTATION = (20.0, 35.0), 0.35
 # Each of these parts the usual scans of the proving ground from those that have that difficulty.
 LOW_ELECTRONS = 5000.0  # per position, in the disc
-SMALL_PARALLAX_PX = 1.6  # across the foil, at the rim of the disc
-STRONG_SPHERICAL_PX = 2.0
+SMALL_PARALLAX_PX = 1.0  # across the foil, at the rim of the disc
+STRONG_SPHERICAL_PX = 5.0
 STRONG_UNEVENNESS = 0.12
 DENSE_COVERAGE = 0.1  # length of line per area of the image, 1/px
 
@@ -52,21 +50,6 @@ class Quality:
     def is_poor(self) -> bool:
         """Whether about half of the lines may be missing or at a wrong depth."""
         return self.recall < POOR_RECALL
-
-
-def allow_for_aberration(quality: Quality, cores: CoreVolume, convergence_angle: float) -> Quality:
-    """Return the estimates for a scan without a probe corrector; others stay as they are.
-
-    The U-Net is too sure where the lens is strong, and fits the views badly. The estimates are only
-    ever lowered, since independent simulations of such probes give worse lines than ours.
-    """
-    if cores.binning * abs(cores.spherical) < MIN_C3_PX * (convergence_angle / 1000) ** 3:
-        return quality
-    features, calibration = (abs(cores.spherical), cores.spherical_error), cores.calibration
-    fits = calibration.spherical_recall_fit, calibration.spherical_precision_fit
-    changes = np.clip([predicted(fit, features) for fit in fits], -MAX_LOWERING, 0)
-    recall, precision = np.clip(changes + np.array([quality.recall, quality.precision]), *LIMITS)
-    return replace(quality, recall=float(recall), precision=float(precision))
 
 
 def allow_for_rotation(quality: Quality, sigma: float) -> Quality:
@@ -103,8 +86,8 @@ def causes_of_poor_result(cores: CoreVolume, quality: Quality) -> list[str]:
         ),
         (
             SMALL_PARALLAX_PX / max(parallax, 0.1),
-            f"The parallax across the foil is only about {parallax:.1f} px: use a wider probe, or "
-            "a finer step.",
+            f"The parallax across the foil is only about {parallax:.1f} px, so that the depths "
+            "rest on the contrast alone: use a wider probe, or a finer step.",
         ),
         (
             cores.unevenness / STRONG_UNEVENNESS,

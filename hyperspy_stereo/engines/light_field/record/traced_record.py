@@ -26,7 +26,7 @@ from hyperspy_stereo.lines.record.flat_depths import MIN_ESTIMATED_RECALL, warn_
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
 from hyperspy_stereo.runtime.warning_classes import CalibrationWarning, ImageQualityWarning
 
-MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
+MAX_STEP_NM, ANGLES_MRAD = 10.0, (7.0, 120.0)  # a little beyond what was trained
 MIN_ELECTRONS = 1000.0  # per position, in the disc
 # From these on a finding is told: fractions of the field, a number, and an angle.
 MIN_FRACTIONS = {"vacuum": MIN_VACUUM_FRACTION, "other_grain": 0.02, "planar_faults": 0.01}
@@ -38,8 +38,7 @@ def describe_traced(
     network: LineSet, cores: CoreVolume, angle: float, bending: float
 ) -> dict[str, Any]:
     """Give lines the map of their field; warn of what else it shows, and return its record."""
-    if cores.regions is not None:
-        _describe_field(network, cores, angle)
+    _describe_field(network, cores, angle)
     findings = findings_of(cores, float(bending))
     for message in warnings_for(findings):
         report_doubt(message, ImageQualityWarning)
@@ -50,7 +49,7 @@ def judge_traced(
     network: LineSet, cores: CoreVolume, angle: float, quality: Quality, has_scan: bool
 ) -> dict[str, Any]:
     """Return the record of the thickness and the quality of some lines, and warn if it is poor."""
-    thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
+    thickness = float(cores.thickness * thickness_per_px(cores, network.pixel_size, angle))
     record: dict[str, Any] = {
         "thickness": thickness,
         "thickness_error": cores.thickness_error * thickness,
@@ -92,24 +91,18 @@ def warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) -> 
             "parallax is a small fraction of a pixel. Scan with a finer step."
         )
     if not ANGLES_MRAD[0] <= angle <= ANGLES_MRAD[1]:
-        reason = (
-            f"The convergence semi-angle is {angle:.3g} mrad, and the U-Net was trained on 20 "
-            "to 100 mrad. Choose a condenser aperture in that range."
+        reasons.append(
+            f"The convergence semi-angle is {angle:.3g} mrad, and the U-Net was trained on 8 to "
+            "100 mrad, so that the depths may be wrong. Choose a condenser aperture in that range, "
+            "or tilt the specimen and use a StereoPair."
         )
-        if angle < ANGLES_MRAD[0]:
-            reason += (
-                " Under so small a probe the lines are seen, but their depths are hardly better "
-                "than a guess. If it cannot be widened, tilt the specimen and use a StereoPair."
-            )
-        reasons.append(reason)
     for reason in reasons:
         report_doubt(reason, ImageQualityWarning)
 
 
 def _describe_field(network: LineSet, cores: CoreVolume, angle: float) -> None:
     """Give lines the map of where they were looked for."""
-    geometry, unit = network.view_geometry, _thickness_per_px(network, cores, angle)
-    assert cores.regions is not None
+    geometry, unit = network.view_geometry, thickness_per_px(cores, network.pixel_size, angle)
     shape = geometry.scan_shape or geometry.image_shape
     assert shape is not None
     positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
@@ -132,16 +125,16 @@ def _describe_field(network: LineSet, cores: CoreVolume, angle: float) -> None:
     network.foil_fraction = cores.searched_fraction
 
 
-def _thickness_per_px(network: LineSet, cores: CoreVolume, angle: float) -> float:
-    """Return the thickness, in the unit of the lines, for each px of parallax between the faces."""
-    depth_per_px = cores.binning * network.pixel_size / np.tan(angle / 1000)
+def thickness_per_px(cores: CoreVolume, pixel_size: float, angle: float) -> float:
+    """Return the thickness, in the unit of a pixel, for each px of parallax between the faces."""
+    depth_per_px = cores.binning * pixel_size / np.tan(angle / 1000)
     return float(cores.calibration.thickness_factor * depth_per_px)
 
 
 def findings_of(cores: CoreVolume, bending: float) -> dict[str, Any]:
     """Return what is to be told of a volume, whose band moves by `bending` mrad over the field."""
     findings: dict[str, Any] = {"bending": bending} if bending >= MIN_BENDING_MRAD else {}
-    if cores.regions is not None and cores.inside.any():
+    if cores.inside.any():
         regions = cores.regions[:, cores.inside]
         is_in_region = [
             regions[VACUUM] > MAX_VACUUM,

@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.engines.light_field.depth_scale import MAX_THICKNESS_RATIO
 from hyperspy_stereo.engines.refinement.result import Refinement
 from hyperspy_stereo.lines.line_set import LineSet
 from hyperspy_stereo.lines.record.labels import labels_of
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
 
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
-MAX_THICKNESS_RATIO = 3.0  # between a given thickness and the one that the U-Net sees
 
 
 def check_slab_thickness(given_nm: float, cores: ScanCores) -> float | None:

@@ -84,7 +84,11 @@ def without_volume(maps: ViewStack) -> ViewStack:
 
 
 def trace_volume(
-    maps: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
+    maps: ViewStack,
+    cores: CoreVolume,
+    min_confidence: float,
+    min_length: float | None,
+    thickness: tuple[float, float] | None,
 ) -> tuple[DislocationNetwork, dict[str, Any]]:
     """Return the lines in the volume of a map, and what to record."""
     kept = maps.metadata.get_item(KEPT_IMAGES)
@@ -92,4 +96,4 @@ def trace_volume(
     area = area_in_whole_map(maps)
     no_boundary = np.zeros(0, np.uint8)
     source = SourceImages(images[:, *area], lines[:, *area], no_boundary, incidence, refocused)
-    return light_field.traced_network(maps, cores, min_confidence, min_length, source)
+    return light_field.traced_network(maps, cores, min_confidence, min_length, source, thickness)
