@@ -4,9 +4,11 @@
 
 WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
 of `light_field.calibration.Calibration`. They are fitted on the development halves and the
-clean foils of the proving ground, which are reconstructed twice and refined once, and on its
-development series. The studies light-field, refinement and series show how they hold on the frozen
-halves.
+clean foils of the proving ground, and on its development series. The studies light-field,
+refinement and series show how they hold on the frozen halves.
+
+For light-field-5, the part refinement had --scenes 11. The part series was fitted with the network
+before it, and is only checked with this one.
 """
 
 from __future__ import annotations
@@ -47,7 +49,9 @@ HALVES = (
     "clean",
 )
 PARTS = "tracing", "refinement", "series"
-WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
+# Of all points near a true line. Errors have long tails, and with less, two sigma cover under 0.9
+# in one scan of eight.
+WITHIN_TWO_SIGMA = 0.975
 # A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
 THICKNESS_MODEL_ERROR = 0.1
 # Few scans of the proving ground are poor, and the estimates must tell those that are: so one in
@@ -69,11 +73,13 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         return partial(_reconstructed, signal, truth), signal, truth
 
     jobs = (job(path, False) for path in tqdm(paths, "Tracing"))
-    return fitted_to_results(jobs, (job(path, True) for path in paths[::4]), known)
+    return fitted_to_results(
+        jobs, (job(path, True) for path in paths[::4]), known, WITHIN_TWO_SIGMA
+    )
 
 
 def fitted_to_results(
-    jobs: Iterable[Job], faint_jobs: Iterable[Job], known: Calibration
+    jobs: Iterable[Job], faint_jobs: Iterable[Job], known: Calibration, coverage: float
 ) -> Calibration:
     """Return a calibration for the lines of some jobs; faint ones serve only the estimates."""
     features, scores, errors, thickness_ratios, has_edge, slopes = [], [], [], [], [], []
@@ -106,7 +112,7 @@ def fitted_to_results(
     misfits, at_edge = np.log(np.divide(thickness_ratios, factor)), np.array(has_edge)
     return replace(
         known,
-        sigma_scale=round(known.sigma_scale * _sigma_factor(errors), 2),
+        sigma_scale=round(known.sigma_scale * _sigma_factor(errors, coverage), 2),
         recall_fit=regression("depth"),
         precision_fit=regression("right"),
         scale_error=round(
@@ -160,7 +166,7 @@ def fitted_to_refinement(paths: list[Path], known: Calibration) -> Calibration:
             errors.append(_errors_in_sigma(refined, truth))
 
     # Sigma is among the features, so that they are taken as it will be.
-    factor = _sigma_factor(errors)
+    factor = _sigma_factor(errors, WITHIN_TWO_SIGMA)
     pieces = [(each._replace(sigma=factor * each.sigma), vectors) for each, vectors in pieces]
     has_order, has_vector = np.transpose(verdicts)
     of_order = np.array([order_features(evidence) for evidence, _ in pieces])
@@ -186,8 +192,8 @@ def _errors_in_sigma(lines: DislocationNetwork, truth: dict) -> np.ndarray:
     return errors[np.isfinite(errors)]
 
 
-def _sigma_factor(errors: list[np.ndarray]) -> float:
-    return float(np.quantile(np.concatenate(errors), WITHIN_TWO_SIGMA) / 2)
+def _sigma_factor(errors: list[np.ndarray], coverage: float) -> float:
+    return float(np.quantile(np.concatenate(errors), coverage) / 2)
 
 
 def _logistic_regression(features: np.ndarray, is_right: np.ndarray) -> tuple[float, ...]:

@@ -57,7 +57,7 @@ BAND_ERROR_DEG = 3.0  # standard deviation
 FAULTY_RADII, FAULTY_SHIFT, GAIN_SCATTER, OFFSET_SCATTER = (0.15, 1.15), 0.06, 0.2, 0.15
 # The fitted sigma covers the long tails of hopeless results, and is too large for all others. With
 # this factor, two sigma cover about nine points in ten of the development half.
-SIGMA_FACTOR = 0.75
+WITHIN_TWO_SIGMA, SIGMA_FACTOR = 0.96, 0.75
 TRACING_NUMBERS = (
     "sigma_scale",
     "recall_fit",
@@ -184,7 +184,7 @@ def calibrate(weights: Path, paths: list[Path]) -> None:
         for _, scan, truth in calibrated_scans(paths)
         for way in SEGMENT_WAYS
     )
-    calibration = asdict(fitted_to_results(jobs, (), known))
+    calibration = asdict(fitted_to_results(jobs, (), known, WITHIN_TWO_SIGMA))
     # The other numbers are those of the refinement, which reads whole scans.
     fitted = {name: value for name, value in calibration.items() if name in TRACING_NUMBERS}
     fitted["sigma_scale"] = round(SIGMA_FACTOR * fitted["sigma_scale"], 2)

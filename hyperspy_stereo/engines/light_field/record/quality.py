@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.engines.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
 
-POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
+POOR_RECALL = 0.78  # an estimate below it is within two of its errors of one half, and warns
 MIN_STATED_RECALL = 0.85  # a lower estimate errs by more than 0.1 on independent scans
 LIMITS = 0.05, 0.95  # of an estimate
 # Over this range of its sigma, a rotation becomes arbitrary, and depths as good as a constant one.
