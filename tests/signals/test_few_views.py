@@ -210,7 +210,7 @@ class TestMapWithVolume:
         maps = request.getfixturevalue(kind)
         maps.save(tmp_path / name)
         reopened = hs.load(tmp_path / name, lazy=lazy)
-        assert reopened.metadata.Stereo.Detection.Volume.format == 4
+        assert reopened.metadata.Stereo.Detection.Volume.format == 5
         np.testing.assert_allclose(reopened.reconstruct().points, maps.reconstruct().points)
 
     def test_a_crop_keeps_the_depths_of_its_part(self, kind, request):

@@ -1,13 +1,11 @@
 """A scan under a small probe is ordinary data, though half of its disc is dark."""
 
-from dataclasses import replace
-
 import numpy as np
 import pytest
 from scipy.special import erfc
 
 from benchmarks.scans.line_scores import line_scores
-from benchmarks.scans.proving_ground import SMALL_PROBES, as_signal, simulated_scan
+from benchmarks.scans.proving_ground import load_scan
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.runtime.doubt_records import warnings_of
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
@@ -45,11 +43,12 @@ def test_an_even_disc_is_filled_by_no_band():
 
 
 @pytest.mark.slow
-def test_a_probe_of_10_mrad_gives_depths_without_a_doubt_of_its_angle():
-    kind = replace(SMALL_PROBES["steel"], convergence_angle=(10, 10), density=(3e-4, 3e-4))
-    counts, truth = simulated_scan(69_990, kind, (48, 48))
-    scan = as_signal(counts, truth).calibrate_disc(10).calibrate_rotation(truth["rotation_deg"])
-    lines = scan.reconstruct()
+def test_a_probe_of_10_mrad_gives_depths_without_a_doubt_of_its_angle(shared_data):
+    path = shared_data / "small_probe" / "steel_10.json"
+    if not path.exists():
+        pytest.skip("the scans under a small probe are not there")
+    scan, truth = load_scan(path)
+    lines = scan.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
     flat = lines.replaced(points=lines.points * (1, 1, 0))
     assert line_scores(lines, truth)["depth"] > line_scores(flat, truth)["depth"] + 0.15
     assert not any("semi-angle" in warning for warning in warnings_of(lines))

@@ -13,6 +13,8 @@ from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.runtime.threads import in_threads
 
 if TYPE_CHECKING:
+    from torch import Tensor
+
     from hyperspy_stereo.scan.refocusing.lens import Lens
 
 # The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and
@@ -53,6 +55,7 @@ class Survey(NamedTuple):
     logit: float  # that the depths are mirrored
     is_mirrored: bool  # whether it is read upside down
     middle: float  # of the foil from the sharpest depth, px of parallax
+    row_correlation: Tensor | None  # of the noise; segments have none
 
 
 @dataclass(frozen=True, eq=False)

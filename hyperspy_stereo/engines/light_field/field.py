@@ -39,6 +39,8 @@ class LightField:
         x and y of each view, disc radii.
     unevenness : (R,) Tensor
         Relative standard deviation of the brightness within each row: other bands cross it.
+    row_correlation : (R, R) Tensor, optional
+        Correlation between the noise of the rows, where it has been measured.
     """
 
     contrast: Tensor
@@ -47,6 +49,7 @@ class LightField:
     weight: Tensor
     incidence: Tensor
     unevenness: Tensor
+    row_correlation: Tensor | None = None
 
     @classmethod
     def from_views(

@@ -11,6 +11,7 @@ import numpy as np
 import torch
 from torch.nn import functional
 
+from hyperspy_stereo.engines.light_field.cores import Survey
 from hyperspy_stereo.engines.light_field.field import LightField
 from hyperspy_stereo.engines.light_field.row_noise import measure_row_correlation, shift_unmixed
 from hyperspy_stereo.engines.light_field.segments.field import SegmentField
@@ -51,18 +52,20 @@ def focused_field(views: Views, binning: int) -> tuple[LightField, Lens]:
         field.incidence[is_present].numpy(),
         is_present.nonzero()[:, 0].numpy(),
     )
+    field = replace(field, row_correlation=measure_row_correlation(survey_windows(field, 0)[0]))
     return _correct_shifts(field, lens), lens
 
 
-def field_through_lens(views: Views, binning: int, lens: Lens) -> LightField:
-    """Return what `focused_field` does, for a lens that is known."""
-    return _correct_shifts(_light_field(views, binning), lens)
+def surveyed_field(views: Views, survey: Survey) -> LightField:
+    """Return what `focused_field` does, for a part of the views whose survey is known."""
+    field = replace(_light_field(views, survey.binning), row_correlation=survey.row_correlation)
+    return _correct_shifts(field, survey.lens)
 
 
 def _correct_shifts(field: LightField, lens: Lens) -> LightField:
     shifts = torch.from_numpy(lens.shifts(field.incidence.numpy())).float()
-    correlation = measure_row_correlation(survey_windows(field, 0)[0])
-    return shift_unmixed(field, shifts + lens.defocus * field.incidence, correlation)
+    assert field.row_correlation is not None
+    return shift_unmixed(field, shifts + lens.defocus * field.incidence, field.row_correlation)
 
 
 def choose_binning(step_nm: float | None, shape: Sequence[int]) -> int:

@@ -43,9 +43,9 @@ from hyperspy_stereo.engines.light_field.views import (
     brightness_of,
     can_be_binned,
     electrons_of,
-    field_through_lens,
     focused_field,
     survey_windows,
+    surveyed_field,
 )
 from hyperspy_stereo.neural.device import full_precision
 from hyperspy_stereo.runtime.progress import counted
@@ -116,7 +116,7 @@ def find_cores(
     """
     has_halves = survey is None and isinstance(views, Views)
     if survey is not None and isinstance(views, Views):
-        field: Field = field_through_lens(views, survey.binning, survey.lens)
+        field: Field = surveyed_field(views, survey)
     else:
         field, survey = _focus_and_survey(views, network, optics, binning)
     binning, lens = survey.binning, survey.lens
@@ -151,7 +151,8 @@ def _focus_and_survey(
         binned_optics = _through_lens(optics, lens, binning)
         logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
         if thickness < MAX_THICKNESS_PX or not can_be_binned(field.shape, binning):
-            return field, Survey(binning, lens, logit, is_mirrored, middle)
+            correlation = field.row_correlation if isinstance(field, LightField) else None
+            return field, Survey(binning, lens, logit, is_mirrored, middle, correlation)
         binning *= 2
 
 
