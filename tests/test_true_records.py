@@ -105,6 +105,8 @@ def assert_true_numbers(report, lines, claims):
     if "density of the found lines" in methods:
         claims[f"thickness of # {lines.units}"] = [lines.foil_thickness]
         claims["g·b = #"] = [0]
+    if "counted as small loops" in methods:
+        claims[f"below # {lines.units} in diameter"] = [lines.small_loops().max_diameter]
     if "density of all lines" in methods:
         claims["divided by #"] = [lines.density / lines.density_of_all_lines[0]]
     for phrase, true in claims.items():

@@ -7,8 +7,8 @@ of `light_field.calibration.Calibration`. They are fitted on the development hal
 clean foils of the proving ground, and on its development series. The studies light-field,
 refinement and series show how they hold on the frozen halves.
 
-For light-field-5, the part refinement had --scenes 11. The part series was fitted with the network
-before it, and is only checked with this one.
+For light-field-5, the part refinement had --scenes 11, which is too few for `vector_fit`. That fit
+and the part series judge the contrast, and are those of the network before it, from more scans.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def fitted_to_results(
         slopes.append(measure_slope(lines, truth))
         has_edge.append(cores.has_edge)
 
-    lengths = [each["length"] for each in scores]
+    lengths = np.array([each["length"] for each in scores])
 
     for reconstruct, _, truth in faint_jobs:
         with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
@@ -108,6 +108,7 @@ def fitted_to_results(
         fit = Ridge(RIDGE).fit(features, [each[name] for each in scores])
         return _rounded([fit.intercept_, *fit.coef_])
 
+    length_factor = float(np.median(lengths))
     factor = np.median(thickness_ratios)
     misfits, at_edge = np.log(np.divide(thickness_ratios, factor)), np.array(has_edge)
     return replace(
@@ -119,7 +120,8 @@ def fitted_to_results(
             float(median_abs_deviation(slopes, scale="normal", nan_policy="omit")), 2
         ),
         thickness_factor=round(float(factor), 2),
-        length_error=round(float(np.sqrt(np.mean(np.log(lengths) ** 2))), 2),
+        length_factor=round(length_factor, 2),
+        length_error=round(float(np.sqrt(np.mean(np.log(lengths / length_factor) ** 2))), 2),
         thickness_error=_thickness_error(misfits[~at_edge]),
         edge_thickness_error=_thickness_error(misfits[at_edge]) if at_edge.any() else 0.0,
     )

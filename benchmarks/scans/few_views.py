@@ -64,6 +64,7 @@ TRACING_NUMBERS = (
     "precision_fit",
     "thickness_factor",
     "thickness_error",
+    "length_factor",
     "length_error",
 )
 MIN_GAIN, GOOD_DEPTH = 0.1, 0.7  # a result should warn below the first, and not above the second

@@ -72,7 +72,7 @@ def density_of_all_lines(network: LineSet) -> tuple[float, float, float]:
     if length_error is None:
         length_error = stereo_entry(network, "Reconstruction", "length_error")
     found, of_count, of_thickness = _density_with_errors(network)
-    estimate = found / (record.found_fraction or visible)
+    estimate = found / (record.found_fraction or found_fraction_of(network, visible))
     # Among the few lines of a field, the invisible ones are more or fewer by chance.
     of_invisible = of_count * np.sqrt(1 - visible)
     if record.found_fraction is not None:
@@ -80,6 +80,14 @@ def density_of_all_lines(network: LineSet) -> tuple[float, float, float]:
     sigma = np.linalg.norm([of_invisible, length_error, of_thickness])
     factor = float(np.exp(SIGMAS_OF_INTERVAL * sigma))
     return estimate, estimate / factor, estimate * factor
+
+
+def found_fraction_of(network: LineSet, visible: float) -> float:
+    """Return the fraction of all lines that is found: one scan adds some by residual contrast."""
+    if network.series is not None:
+        return visible
+    factor = stereo_entry(network, "Reconstruction", "length_factor", default=1.0)
+    return min(float(factor * visible), 1.0)
 
 
 def sampling_error(network: LineSet) -> float:

@@ -20,6 +20,7 @@ DIMMEST_FRACTION, PATCHY_FRACTION = 0.04, 0.15
 MIN_OUTER_RADIUS = 1.6  # radii of the patch; diffracted discs that overlap a disc reach less far
 MIN_OUTER_SCORE = 0.65  # see `_strongest_ring`
 MIN_TWO_BEAM_SCORE = 0.55  # in the logarithm of the pattern
+MAX_TWO_BEAM_EDGE = 0.15  # disc radii; a circle through an oblong disc has a wider edge
 DARKEST_FRACTION = 0.02  # of the brightness; it is added before the logarithm is taken
 MIN_CLEAR_RIM = 0.65  # fraction of the rim; a diffracted disc may cover the rest
 _WHOLE = (
@@ -180,8 +181,9 @@ def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
     lifted = image - image.min()
     score, x, y, radius = _strongest_ring(np.log(lifted + DARKEST_FRACTION * lifted.max()))
     if score > MIN_TWO_BEAM_SCORE and visible_rim((x, y), radius, image.shape) > 0.9:
-        x, y, radius, _ = fit_rim(image, (x, y, radius, 1.0), np.zeros(image.shape, bool))[0]
-        return x, y, radius
+        x, y, radius, edge = fit_rim(image, (x, y, radius, 1.0), np.zeros(image.shape, bool))[0]
+        if edge < MAX_TWO_BEAM_EDGE * radius:
+            return x, y, radius
     # Of a disc that the frame cuts only an outline is left.
     smooth = ndimage.median_filter(image, size=3, mode="nearest")
     smooth = ndimage.gaussian_filter(smooth, 0.7)

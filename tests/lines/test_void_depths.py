@@ -28,7 +28,9 @@ def test_matched_lines_that_are_nearly_flat_keep_their_sigma(network):
 
 
 def test_only_a_high_estimate_of_the_recall_is_stated():
-    high, low = (Quality(recall, 0.9, 0.05).to_record() for recall in (0.9, 0.7))
+    usual, faint = (SimpleNamespace(n_segments=0, electrons=dose) for dose in (2e4, 2e3))
+    high, low = (Quality(recall, 0.9, 0.05).to_record(usual) for recall in (0.9, 0.7))
+    assert Quality(0.9, 0.9, 0.05).to_record(faint)["estimated_recall"] is None
     assert high["estimated_recall"] == 0.9 and low["estimated_recall"] is None
     assert high["quality"] > low["quality"]
 

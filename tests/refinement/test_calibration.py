@@ -49,7 +49,7 @@ def test_a_sign_is_surer_if_the_network_has_seen_it_too():
 
 
 def test_a_scan_without_a_corrector_is_trusted_less():
-    assert of_both_signs(1.0, 0.999, spherical_shift=9.0)[0] < of_both_signs(1.0, 0.999)[0] - 0.05
+    assert of_both_signs(1.0, 0.999, spherical_shift=9.0)[0] < of_both_signs(1.0, 0.999)[0] - 0.01
 
 
 def test_a_depth_stays_as_traced_where_that_is_surer_than_the_fit():

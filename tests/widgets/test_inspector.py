@@ -185,7 +185,7 @@ def test_a_script_is_not_made_twice_after_a_click(scan, lines, longest, tmp_path
 
 
 def test_joining_distant_ends_says_how_much_length_is_added(editor, lines):
-    ends = np.array([points_of(editor, line)[0] for line in range(lines.n_lines)])
+    ends = np.array([trace.points[0] for trace in traces_of(lines) if not trace.is_loop])
     distances = np.linalg.norm(ends[:, None, :2] - ends[:, :2], axis=2)
     first, second = np.unravel_index(distances.argmax(), distances.shape)
     with pytest.warns(UserWarning) as heard:
@@ -206,6 +206,8 @@ def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, long
 def test_a_line_that_is_drawn_again_comes_back_or_warns(editor, lines):
     n_silent = 0
     for trace in traces_of(lines):
+        if trace.is_loop:  # it has no ends to draw between
+            continue
         editor.delete(trace.points[len(trace) // 2])
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always")

@@ -29,7 +29,7 @@ class Calibration:
     thickness_factor, thickness_error : float
         Factor on the U-Net's mean thickness, and the relative standard deviation that is left.
     length_error : float
-        Relative standard deviation of the found length about the visible one.
+        Relative standard deviation of the found length about `length_factor` times the visible one.
     refined_sigma_factors : (float, float)
         On the sigma of the refinement's posterior and on the traced one, which add in quadrature.
     order_fit, vector_fit : tuple of float
@@ -40,6 +40,8 @@ class Calibration:
         On the terms of the error of a depth in a series, which add in quadrature.
     edge_thickness_error : float
         The `thickness_error` of a field that reaches the vacuum, if the weights can tell that.
+    length_factor : float
+        Found over visible length; lines with g.b = 0 can be found by their residual contrast.
     scale_error : float
         Relative standard deviation of the scale of a scan's depths, about the middle of the foil.
     """
@@ -57,6 +59,7 @@ class Calibration:
     contact_fit: tuple[float, ...]
     joint_sigma_factors: tuple[float, ...]
     edge_thickness_error: float = 0.0
+    length_factor: float = 1.0
     scale_error: float = 0.0
 
 

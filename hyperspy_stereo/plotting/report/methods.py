@@ -408,9 +408,12 @@ def _density(network: Any) -> list[str]:
     if density.visible_fraction_of(network) != 1:
         sentences.append("It omits lines with g·b = 0, which are invisible.")
     if (visible := density.visible_fraction_of(network)) is not None and visible < 1:
+        divisor = density.found_fraction_of(network, visible)
+        residual = "" if divisor == visible else ", raised for lines that show by residual contrast"
         sentences.append(
-            f"For the density of all lines it was divided by {visible:.2f}, the fraction of the "
-            f"Burgers vectors that {shown_by}, assuming equivalent vectors to be equally frequent."
+            f"For the density of all lines it was divided by {divisor:.2f}, the fraction "
+            f"of the Burgers vectors that {shown_by}{residual}, assuming equivalent vectors to be "
+            "equally frequent."
         )
     if len(loops := network.small_loops()):
         limit = f" below {loops.max_diameter:.3g} {loops.units} in diameter"

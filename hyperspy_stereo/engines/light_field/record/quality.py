@@ -37,9 +37,11 @@ class Quality:
         recall, precision = np.clip([predicted(fit, features) for fit in fits], *LIMITS).tolist()
         return cls(recall, precision, coverage)
 
-    def to_record(self) -> dict[str, float | None]:
+    def to_record(self, cores: CoreVolume) -> dict[str, float | None]:
         """Return the estimates, or None for unreliable ones, and a figure that only ranks them."""
-        is_reliable = self.recall >= MIN_STATED_RECALL
+        # At a low dose, the estimates of whole scans scatter twice as much.
+        has_dose = cores.n_segments > 0 or cores.electrons >= LOW_ELECTRONS
+        is_reliable = has_dose and self.recall >= MIN_STATED_RECALL
         return {
             "estimated_recall": self.recall if is_reliable else None,
             "estimated_precision": self.precision if is_reliable else None,

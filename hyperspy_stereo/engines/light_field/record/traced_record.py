@@ -54,8 +54,9 @@ def judge_traced(
         "thickness": thickness,
         "thickness_error": cores.thickness_error * thickness,
         "length_error": cores.calibration.length_error,
+        "length_factor": cores.calibration.length_factor,
     }
-    record |= quality.to_record()
+    record |= quality.to_record(cores)
     causes = causes_of_poor_result(cores, quality)
     if quality.recall < MIN_ESTIMATED_RECALL:
         warn_of_traced_flat(has_scan, cores.n_segments, causes)
