@@ -11,6 +11,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     explain_withheld_density,
+    found_fraction_of,
     has_fitted_faces,
     has_fitted_thickness,
     has_measured_volume,
@@ -337,7 +338,9 @@ def _density_of_all_lines(network: LineSet) -> list[tuple[str, str]]:
         return [("density omits", "invisible lines (g·b = 0), often a third to a half of all")]
     text = format_interval(estimate, low, high, network.density_units)
     visible = visible_fraction_of(network)
-    assumption = f"if {visible:.0%} of them show, and the others have g·b = 0"
+    assert visible is not None  # else there were no estimate
+    shown = found_fraction_of(network, visible)
+    assumption = f"if {shown:.0%} of them show, and the others have g·b = 0"
     if visible == 1:
         assumption = "as the reflections show every Burgers vector"
     if found := SeriesMetadata(network).found_fraction:

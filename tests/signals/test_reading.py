@@ -135,8 +135,10 @@ def test_the_density_says_what_one_reflection_hides(first_day):
     _, lines, refined, _, _ = first_day
     assert np.isnan(lines.density_of_all_lines).all() and "invisible lines" in repr(lines)
     estimate, low, high = refined.density_of_all_lines
-    assert estimate == pytest.approx(1.5 * refined.density)  # 002 shows four vectors of six
+    # 002 shows four vectors of six, and some of the others by their residual contrast.
+    shown = 4 / 6 * lines.metadata.Stereo.Reconstruction.length_factor
+    assert estimate == pytest.approx(refined.density / shown)
     assert low < estimate < high and low * high == pytest.approx(estimate**2)
-    assert "if 67% of them show" in " ".join(repr(refined).split())
+    assert f"if {shown:.0%} of them show" in " ".join(repr(refined).split())
     exact = refined.replaced().set_foil_thickness(refined.foil_thickness * 1.001)
     assert exact.density_of_all_lines[2] < high
