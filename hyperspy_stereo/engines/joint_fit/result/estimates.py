@@ -19,7 +19,7 @@ from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 # Relative standard deviations of the thickness, with and without texture on the entrance face.
 THICKNESS_ERRORS = {True: 0.04, False: 0.12}
 # The found length over that of the lines which any reflection shows, and its relative sigma.
-FOUND_FRACTION, LENGTH_ERROR = 0.93, 0.14
+FOUND_FRACTION, LENGTH_ERROR = 1.0, 0.14
 POOR_QUALITY = 0.48  # below it, a quarter of the length or more is usually missing
 
 
