@@ -19,7 +19,8 @@ SOURCE = Path(__file__).with_name("kernels.cu")
 MARGIN = 4  # px on each side of a scene that only feed the shifted views
 THREADS = 128  # of a block on the card
 CUDA_OPTIONS = "--use_fast_math", "-std=c++17"
-CPP_OPTIONS = "-x", "c++", "-O2", "-march=native", "-ffast-math", "-shared", "-fPIC"
+# With -ffast-math, loading the library would flush tiny numbers to zero in the whole process.
+CPP_OPTIONS = "-x", "c++", "-O2", "-march=native", "-fno-math-errno", "-shared", "-fPIC"
 
 
 @cache
