@@ -107,7 +107,7 @@ REPEATED_CELLS = {
         "Recall is the fraction": [TOLERANCES],
         "| one scan": [
             [percent(CHAIN, RECALL, 0)],
-            [percent("among them, the scan without", RECALL)],
+            [percent("among them, 3,000 electrons", RECALL)],
         ],
         "| four quadrants": [[percent("four quadrants", RECALL, n)] for n in (0, 1)],
         "| eight micrographs": [
@@ -127,7 +127,7 @@ REPEATED_CELLS = {
             [percent(REFINED, CORRECT)],
         ],
         "`four to sixteen segments": [[percent(SEGMENTS, RECALL)]],
-        "`three scans": cells_of_a_route("20 own series", SIGNED),
+        "`three scans": cells_of_a_route("10 own series", SIGNED),
         "`eight micrographs": cells_of_a_route(EIGHT_IMAGES, UNSIGNED),
         "`four micrographs": cells_of_a_route("4: four reflections", UNSIGNED),
         "`six micrographs": cells_of_a_route("20 own areas", SIGNED),

@@ -238,12 +238,13 @@ def test_figure_report_and_methods_tell_of_all_scans(tmp_path):
 def test_another_area_is_refused_by_name_even_if_it_is_the_first():
     first, *others = reconstructed()[2]
     rng, points = np.random.default_rng(0), first.lines.points.copy()
-    # Each line goes to the place of another: about its own middle, a short one would hardly move.
-    middles = [line.mean(axis=0) for line in first.lines.lines]
-    for number, line in enumerate(first.lines.split_by_line(np.arange(len(points)))):
+    for line in first.lines.split_by_line(np.arange(len(points))):
+        middle = points[line].mean(axis=0)
         turn = Rotation.from_euler("z", rng.uniform(40, 140), degrees=True)
-        points[line] = turn.apply(points[line] - middles[number]) + middles[number - 1]
-    foreign = first._replace(lines=first.lines.replaced(points=points))
+        points[line] = turn.apply(points[line] - middle) + middle
+    # A very short line stays in its place when it is rotated, and would be a true match.
+    has_moved = first.lines.line_lengths[first.lines.line_index] > 30
+    foreign = first._replace(lines=first.lines.replaced(points=points).keep(has_moved))
     with pytest.raises(ValueError, match=r"scans\[0\], g = \(200\), does not overlap"):
         joining.place_members([foreign, *others])
 

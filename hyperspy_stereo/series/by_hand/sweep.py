@@ -7,6 +7,7 @@ it; those under another reflection show it together, or not at all if g·b = 0.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from typing import Any, cast
 
@@ -19,6 +20,7 @@ from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.series.record import choose_recordings
 
 BINS_PER_FOIL, BIN_LIMITS_PX = 22, (1.0, 2.5)
+SIGMA_SCALE = 0.7  # on the width in depth of a pixel's probability; a whole line is surer
 # An inclined foil under a large image spans many depths. Planes then get more bins, and at last
 # the bins grow, as the search for a drawn path takes time and memory for each plane.
 MAX_PLANES, MIN_BINS_PER_PLANE, MAX_BINS_PER_PLANE = 28, 2, 8
@@ -161,7 +163,10 @@ def sweep_cores(
         electrons=np.nan,
         orientation=np.broadcast_to(zero, (7, n_planes, *shape)),
         faces=faces,
+        spots=np.broadcast_to(zero, (10, *shape)),
+        regions=np.broadcast_to(zero, (3, *shape)),
         plane_spacing=bin_depth * bins_per_plane,
+        calibration_text=json.dumps({"sigma_scale": SIGMA_SCALE}),
     )
     directions = np.broadcast_to(zero, (*shape, n_planes, 6))
     to_voxels = np.column_stack([np.eye(2) / step, -corner])
