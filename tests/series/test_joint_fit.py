@@ -225,7 +225,8 @@ def test_the_meetings_in_a_knot_grow_no_faster_than_its_ends():
 
 def test_the_calibration_of_weights_from_version_0_4_is_read():
     calibration = calibration_from_text('{"trust_fit": [1, 2], "sigma_scale": 0.5}')
-    assert calibration == replace(calibration_from_text(""), sigma_scale=0.5)
+    uncorrected = {"edge_thickness_error": 0.0, "length_factor": 1.0, "scale_error": 0.0}
+    assert calibration == replace(calibration_from_text(""), sigma_scale=0.5, **uncorrected)
 
 
 @pytest.mark.parametrize(

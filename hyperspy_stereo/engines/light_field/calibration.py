@@ -65,7 +65,11 @@ class Calibration:
 
 @cache
 def calibration_from_text(text: str) -> Calibration:
-    """Read a calibration from JSON; the fits that it lacks are those of the default weights."""
+    """Read a calibration from JSON.
+
+    A fit that it lacks is that of the default weights. A correction that it lacks, such as
+    `length_factor`, is left out, because it describes the faults of one network.
+    """
     of_default = read_info(DEFAULT_WEIGHTS, KIND)["calibration"]
     stored = json.loads(text) if text else of_default
     numbers: dict[str, Any] = {}
