@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from hyperspy_stereo.engines.light_field.linking import (
+from hyperspy_stereo.engines.light_field.paths.linking import (
     Piece,
     cut_at_meetings,
     is_shared,

@@ -10,7 +10,8 @@ from typing import Any
 
 from numba.types import Tuple, UniTuple, boolean, complex64, float32, float64, int32, int64, none
 
-from hyperspy_stereo.engines.light_field import depths, filters, tracing
+from hyperspy_stereo.engines.light_field import filters
+from hyperspy_stereo.engines.light_field.paths import depths, tracing
 from hyperspy_stereo.image import focal_series
 from hyperspy_stereo.scan import kernels
 from hyperspy_stereo.scan.cleaning import frame_kernels

@@ -9,12 +9,16 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.engines.light_field import linking
 from hyperspy_stereo.engines.light_field.cores import INCLUSION, CoreVolume
-from hyperspy_stereo.engines.light_field.depths import Section
-from hyperspy_stereo.engines.light_field.loops import Loop, find_loops
+from hyperspy_stereo.engines.light_field.paths import linking
+from hyperspy_stereo.engines.light_field.paths.depths import Section
+from hyperspy_stereo.engines.light_field.paths.loops import Loop, find_loops
+from hyperspy_stereo.engines.light_field.paths.tracing import (
+    MIN_POINTS,
+    directions_of,
+    trace_ridges,
+)
 from hyperspy_stereo.engines.light_field.record.quality import Quality, quality_features
-from hyperspy_stereo.engines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.line_set import LineSet

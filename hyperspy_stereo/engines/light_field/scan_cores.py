@@ -9,8 +9,8 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.engines.light_field.cores import FAULT, INCLUSION, MAX_VACUUM, CoreVolume
-from hyperspy_stereo.engines.light_field.depths import Section
-from hyperspy_stereo.engines.light_field.tracing import SIGN_GRADIENT, directions_of
+from hyperspy_stereo.engines.light_field.paths.depths import Section
+from hyperspy_stereo.engines.light_field.paths.tracing import SIGN_GRADIENT, directions_of
 from hyperspy_stereo.geometry.affine import (
     affine_scale,
     apply_affine,

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.engines.light_field.depths import PIXEL_EVIDENCE
+from hyperspy_stereo.engines.light_field.paths.depths import PIXEL_EVIDENCE
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.engines.refinement.chain import Steps, log_evidence_of
 from hyperspy_stereo.engines.refinement.curves import path_tangents

@@ -34,7 +34,7 @@ from hyperspy_stereo.engines.light_field.by_hand.picking import (
     point_of_other_line,
     shared_points,
 )
-from hyperspy_stereo.engines.light_field.linking import MEETING_PX, MIN_PIECE_POINTS
+from hyperspy_stereo.engines.light_field.paths.linking import MEETING_PX, MIN_PIECE_POINTS
 from hyperspy_stereo.engines.light_field.reconstruction import RIGHT_DEPTH
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length

@@ -8,7 +8,7 @@ import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.engines.light_field.linking import MEETING_PX
+from hyperspy_stereo.engines.light_field.paths.linking import MEETING_PX
 from hyperspy_stereo.engines.light_field.reconstruction import EDGE_PX, smoothed_path
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine

@@ -8,7 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 from hyperspy_stereo.engines.light_field.by_hand.drawing import Trace, connection
-from hyperspy_stereo.engines.light_field.linking import MEETING_PX
+from hyperspy_stereo.engines.light_field.paths.linking import MEETING_PX
 from hyperspy_stereo.engines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.line_set import LineSet

@@ -17,7 +17,7 @@ from hyperspy_stereo.engines.light_field.cores import (
     find_faulted,
     is_usable,
 )
-from hyperspy_stereo.engines.light_field.loops import count_inclusions
+from hyperspy_stereo.engines.light_field.paths.loops import count_inclusions
 from hyperspy_stereo.engines.light_field.record.quality import Quality, causes_of_poor_result
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.line_set import LineSet

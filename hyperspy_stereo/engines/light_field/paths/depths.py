@@ -15,7 +15,7 @@ from scipy import linalg, ndimage
 
 from hyperspy_stereo.engines.light_field.calibration import Calibration
 from hyperspy_stereo.engines.light_field.cores import CoreVolume
-from hyperspy_stereo.engines.light_field.tracing import DEPTH_GRADIENT, SIGN_GRADIENT
+from hyperspy_stereo.engines.light_field.paths.tracing import DEPTH_GRADIENT, SIGN_GRADIENT
 from hyperspy_stereo.runtime.compiled import compiled, compiled_part
 
 # Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
