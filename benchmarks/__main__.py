@@ -88,7 +88,6 @@ SUBJECTS = {
         "loops",
         "loop-training",
         "adapting",
-        "training",
     ],
     "training": ["commands"],
     "particles": [

@@ -8,7 +8,6 @@ from typing import NamedTuple
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.features import Origin
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
@@ -48,7 +47,7 @@ class Example(NamedTuple):
 
 def detect(image: np.ndarray) -> np.ndarray:
     """Return the probability of a line, as the views of a series have it."""
-    return unet_probability(image, PLAIN, 1.0, straight_boundaries=False, polarity="dark")[0]
+    return unet_probability(image, scales=1.0, straight_boundaries=False)[0]
 
 
 def measure_distances(positions: np.ndarray, shape: tuple[int, int]) -> np.ndarray:

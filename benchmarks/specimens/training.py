@@ -3,7 +3,8 @@
     python -m benchmarks specimens training PICTURES [--steps N] [--out FILE]
 
 PICTURES is a folder with the measured images that `painted_examples` names. The examples are kept
-in benchmark_data/. The U-Net starts from the detector, and learns in bfloat16 where that is fast.
+in benchmark_data/. The U-Net starts from the shipped weights, and learns in bfloat16 where that
+is fast.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.weights.weight_files import FOLDER as SHIPPED
 from hyperspy_stereo.weights.weight_files import load_weights, save_weights
 
-START = "detector-lines-2"
+START = features.WEIGHTS
 TARGET = SHIPPED / "specimens" / f"{features.WEIGHTS}.safetensors"
 SEEDS = {
     "simulated": range(124_500, 124_800),
@@ -81,15 +82,10 @@ def collect_examples(pictures: Path) -> tuple[dict[str, list[Example]], list[np.
 
 
 def start_network() -> ResidualUNet:
-    """Return the detector with a new head, which at first expects neither planes nor loops."""
-    state, info = load_weights(START, "detector")
-    network = ResidualUNet(info["architecture"]["widths"], outputs=features.N_OUTPUTS)
-    network.load_state_dict({k: v for k, v in state.items() if "head" not in k}, strict=False)
-    head = network.head[0]
-    head.weight.data *= 0.1
-    biases = head.bias.data.view(features.N_OUTPUTS, 4).zero_()
-    biases[features.PLANE], biases[features.LOOP] = -3.0, -5.0
-    biases[features.SHAPE][:2] = 1.8
+    """Return the network with the weights that it is to replace."""
+    state, info = load_weights(START, features.KIND)
+    network = ResidualUNet(**info["architecture"])
+    network.load_state_dict(state)
     return network.train().to(memory_format=torch.channels_last)
 
 

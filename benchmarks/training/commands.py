@@ -1,4 +1,4 @@
-"""Draw scenes, train the older networks and those of scans on them, and export the weights."""
+"""Draw scenes, train the networks of lines, scans and columns, and export the weights."""
 
 from __future__ import annotations
 
@@ -46,15 +46,13 @@ def _parser() -> argparse.ArgumentParser:
 
     add = command("shards", "recipe.shards.write_shards", "draw scenes to train on into shards")
     add("--out", dest="folder", required=True, help="folder of the store of scenes")
-    add("--renderer", choices=("physical", "painted", "strained"), required=True)
+    add("--renderer", choices=("physical", "painted"), required=True)
     add("--first", type=int, required=True, help="seed of the first scene")
     add("--count", type=_count, required=True, help="number of scenes")
     add("--side", type=_count, default=384, help="side of a scene, px")
     add("--workers", type=_count, default=2, help="processes that draw")
-    add("--grounds", metavar="FOLDER", help="real pictures to paint lines on")
-    drawn = {"default": "training_data", "help": "folder of the stores of scenes"}
     for name, what in (
-        ("detector", "train the network that finds lines and boundaries"),
+        ("detector", "train the network that finds the lines of micrographs"),
         ("scm", "train the published stereo network"),
         ("matcher", "train the descriptor of the curve matcher"),
         ("columns", "train the network that finds atomic columns"),
@@ -70,17 +68,20 @@ def _parser() -> argparse.ArgumentParser:
         )
         add("--out", required=True, help="folder for checkpoints, log and curves")
         add("--resume", action="store_true", help="resume the run in --out")
-        if name in ("detector", "columns", "segments"):
-            add("--data", **drawn)
+        if name in ("columns", "segments"):
+            add("--data", default="training_data", help="folder of the stores of scenes")
         if name == "detector":
             add(
-                "--watch",
+                "--pictures",
+                dest="folders",
                 metavar="FOLDER",
-                help="also log the score on left.png against left_mask.png; chooses nothing",
+                type=Path,
+                nargs="+",
+                default=(),
+                help="measured pictures; all JPEG files of the first folder also serve unlabelled",
             )
     to = "folder to write to (default: that of the package's weights)"
     for name, function, what, default in (
-        ("export", "export_detector", "a snapshot of the detector", None),
         ("export-scm", "export_scm", "a snapshot of the published stereo network", "scm"),
         ("export-descriptor", "export_descriptor", "a snapshot of the descriptor", "descriptor"),
         ("export-columns", "export_columns", "a snapshot of the column finder", None),
@@ -92,17 +93,6 @@ def _parser() -> argparse.ArgumentParser:
         add("--name", required=default is None, default=default, help="name of the weights")
         add("--to", help=to)
         add("--snapshot", help="snapshot to take (default: the best)")
-        if name == "export":
-            add("--data", **drawn)
-            add("--blend", metavar="WEIGHTS", help="weights that make up a third of the result")
-    add = command(
-        "calibrate-detector",
-        "export.calibrate_detector",
-        "refit a detector's probabilities and thresholds",
-    )
-    add("--weights", required=True, help="name of shipped ones, or a file")
-    add("--to", help="folder to write to (default: where they are)")
-    add("--data", **drawn)
     return parser
 
 

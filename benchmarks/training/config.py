@@ -27,8 +27,8 @@ class EngineSettings:
     steps : int
         Length of the run; the learning rate reaches its final value there.
     learning_rate, warmup, final_share : float, int, float
-        AdamW's learning rate rises linearly over `warmup` steps to `learning_rate` (3e-3 was the
-        best in the feasibility study), then falls along a cosine to `final_share` of it.
+        AdamW's learning rate rises linearly over `warmup` steps to `learning_rate`, and then falls
+        along a cosine to `final_share` of it.
     weight_decay : float
         Applies to weights with two or more dimensions, not to biases and norms.
     ema : float
@@ -50,9 +50,11 @@ class EngineSettings:
     validate_every, log_every : int
         Steps between validations, each of which keeps a snapshot of the averaged weights, and
         between rows of the log, where the loss is the mean since the previous row.
-    select, decide : str
-        Names of validation scores. The snapshot with the largest `select` is the best (the last
-        one if empty); `decide` breaks ties when weights are exported.
+    select : str
+        Name of the validation score whose largest value marks the best snapshot; if it is empty,
+        the last one is the best.
+    decide : str
+        Without effect; the recorded configurations of shipped weights contain it.
     """
 
     steps: int

@@ -10,16 +10,11 @@ from pathlib import Path
 from string import Template
 from typing import Any
 
-import pandas as pd
 import torch
 
 from benchmarks.training.columns.calibration import calibrate as calibrate_columns
 from benchmarks.training.columns.train import ColumnsConfig
 from benchmarks.training.columns.train import build as build_columns
-from benchmarks.training.config import EngineSettings, config_from
-from benchmarks.training.detector.config import DetectorConfig
-from benchmarks.training.detector.train import build as build_detector
-from benchmarks.training.detector.validation import calibration_of
 from benchmarks.training.engine import load_state
 from benchmarks.training.light_field.train import LightFieldConfig
 from benchmarks.training.light_field.train import build as build_light_field
@@ -32,140 +27,10 @@ from benchmarks.training.segments.train import build as build_segments
 from benchmarks.training.stored_configs import CONFIGS, load_config
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
-from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
-from hyperspy_stereo.weights.weight_files import FOLDER, check_target, file_of
+from hyperspy_stereo.weights import read_info, restore, save_weights
+from hyperspy_stereo.weights.weight_files import FOLDER, check_target
 
 CARDS = Path(__file__).with_name("cards")
-
-
-def export_detector(
-    folder: str | Path,
-    name: str,
-    to: str | Path | None = None,
-    snapshot: str | Path | None = None,
-    data: str | Path = "training_data",
-    scenes: int = 24,
-    blend: str | Path | None = None,
-) -> Path:
-    """Turn a snapshot of a detector's run into weights with a JSON file and a model card.
-
-    Parameters
-    ----------
-    folder : str or Path
-        The run: ``config.json``, ``data.json``, ``log.csv``, ``checkpoint.json``. The reliability
-        diagram is written there.
-    name : str
-        Name of the weights, such as "detector-lines-2"; a number at its end is the version.
-    to : str or Path, optional
-        Folder to write to; by default that of the package's weights.
-    snapshot : str or Path, optional
-        By default the one that `chosen_snapshot` picks.
-    data : str or Path
-        Data folder; rendered scenes are cached in its subfolder "calibration".
-    scenes : int
-        Scenes to calibrate with, at least 2; every other one only measures the result.
-    blend : str or Path, optional
-        Weights that the run began with. They make up a third of the result, which then forgets
-        less of what they knew.
-
-    Returns
-    -------
-    Path
-        The safetensors file.
-
-    Raises
-    ------
-    ValueError
-        If the run lacks a file, or the snapshot does not fit its configuration.
-    """
-    folder = Path(folder)
-    _checked_path(to, name, "detector")  # before the calibration, which takes minutes
-    config = load_config(folder / "config.json", DetectorConfig)
-    model, snapshot = build_detector(config), snapshot or chosen_snapshot(folder, config.engine)
-    state, info = read_run(folder, config, snapshot, model, name, "detector", model.architecture)
-    if blend is not None:
-        before, _ = load_weights(blend, "detector")
-        state = {
-            key: (new + (before[key] - new) / 3) if new.is_floating_point() else new
-            for key, new in state.items()
-        }
-        info["blend"] = str(blend)
-    scores, select = pd.read_csv(folder / "log.csv", index_col="step"), config.engine.select
-    curve = {select: list(scores[select].dropna().items())} if select in scores else {}
-    info["training"]["curve"] = curve
-    info["data"] = _read(folder, "data.json")
-    picture = folder / "reliability.png"
-    info |= calibration_of(state, info, config.validation, data, scenes, picture)
-    return _write_detector(to, state, info)
-
-
-def calibrate_detector(
-    weights: str | Path,
-    to: str | Path | None = None,
-    data: str | Path = "training_data",
-    scenes: int = 24,
-) -> Path:
-    """Refit the calibration and thresholds of a detector, and leave its network as it is."""
-    state, info = load_weights(weights, "detector")
-    if not isinstance(info.get("config"), dict):
-        raise ValueError(
-            f"{info['name']}.json does not say how the network was trained: only weights of "
-            "`python -m benchmarks training export` can be calibrated."
-        )
-    to = to or file_of(weights, "detector").parent
-    _checked_path(to, info["name"], "detector")
-    settings = config_from(info["config"], DetectorConfig).validation
-    info |= calibration_of(state, info, settings, data, scenes)
-    return _write_detector(to, state, info)
-
-
-def _write_detector(to: str | Path | None, state: dict[str, Any], info: dict[str, Any]) -> Path:
-    """Write a detector with its card, which says how to draw the scenes of its training."""
-    by_hand = "user"  # what `recipe.labels` names as the renderer of pictures labelled by hand
-    data, commands = [], []
-    for name, store in info["data"].items():
-        of, share = store["renderer"], store["share"]
-        if of == by_hand:
-            what = f"{store['count']} squares of pictures labelled by hand, share {share:g}"
-        else:
-            seeds = ", ".join(f"{first} to {last}" for first, last in store["seeds"])
-            what = f"{store['count']} scenes of the {of} renderer, share {share:g}, seeds {seeds}"
-            pictures = store.get("grounds", [])
-            if pictures:
-                what += f", on real pictures without their lines: {', '.join(pictures)}"
-            commands += [
-                f"python -m benchmarks training shards --renderer {of} "
-                f"--first {first} --count {last - first + 1} --out training_data/{name}"
-                f"{' --grounds PICTURES' if pictures else ''}"
-                for first, last in store["seeds"]
-            ]
-        data.append(f"- `{name}`: {what}.")
-    renderers = {store["renderer"] for store in info["data"].values()}
-    kinds = ["views labelled by hand"] if by_hand in renderers else []
-    if renderers - {by_hand}:
-        kinds.insert(0, "simulated views")
-    if any(store.get("grounds") for store in info["data"].values()):
-        kinds.append("lines painted on real pictures")
-    sources = f"{' and on '.join(kinds)}{' only' if len(kinds) == 1 else ''}"
-    start, errors = info["config"].get("start"), info["calibration_error"]["line"]
-    commands.append(info["command"])
-    if blend := info.get("blend"):
-        how = f"export --run RUN --blend {blend} --name {info['name']}"
-        commands.append(f"python -m benchmarks training {how}")
-    return write_weights(
-        to,
-        state,
-        info,
-        trained_on=f"Trained on {sources}.",
-        start=f"It began with the weights `{start}`, not with fresh ones.\n" if start else "",
-        data="\n".join(data),
-        commands="\n    ".join(commands),
-        select=info["config"]["engine"]["select"] or "last",
-        calibration_scenes=info["calibration_scenes"][0],
-        check_scenes=info["calibration_scenes"][1],
-        error_before=f"{errors[0]:.4f}",
-        error_after=f"{errors[1]:.4f}",
-    )
 
 
 def export_descriptor(
@@ -174,9 +39,23 @@ def export_descriptor(
     to: str | Path | None = None,
     snapshot: str | Path | None = None,
 ) -> Path:
-    """Export a run of the descriptor; shared arguments and errors are as in `export_detector`.
+    """Turn a snapshot of the descriptor's run into weights with a JSON file and a model card.
 
-    The default `snapshot` is the run's ``best.safetensors``, the default `name` the package's own.
+    Parameters
+    ----------
+    folder : str or Path
+        The run, with its ``config.json`` and ``checkpoint.json``.
+    name : str
+        Name of the weights; a number at its end is the version.
+    to : str or Path, optional
+        Folder to write to; by default that of the package's weights.
+    snapshot : str or Path, optional
+        By default the run's ``best.safetensors``.
+
+    Raises
+    ------
+    ValueError
+        If the run lacks a file, or the snapshot does not fit its configuration.
     """
     config = load_config(Path(folder) / "config.json", MatcherConfig)
     architecture: dict[str, Any] = {"widths": list(config.widths), "channels": config.channels}
@@ -267,21 +146,6 @@ def _write_line_net(
     values["start"] = f"It began with the weights `{start}`; see their card.\n" if start else ""
     values["others"] = info["config"]["validation_specimens"]
     return write_weights(to or FOLDER / "light_field", halved, info, CARDS / card, **values)
-
-
-def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
-    """Return the best snapshot by `engine.decide` among the best ones by `engine.select`."""
-    best, log = folder / "best.safetensors", folder / "log.csv"
-    scores = pd.read_csv(log, index_col="step") if log.is_file() else pd.DataFrame()
-    if engine.select not in scores or scores[engine.select].isna().all():
-        return best
-    first = scores[engine.select].dropna()
-    good = first[first >= first.max() - 0.01]  # the scatter from one snapshot to the next
-    if engine.decide in scores:
-        good = scores[engine.decide][good.index].fillna(good)
-    step = good[good == good.max()].index[-1]
-    path = folder / "snapshots" / f"step_{step:06d}.safetensors"
-    return path if path.is_file() else best
 
 
 def read_run(

@@ -4,7 +4,6 @@ TRAIN = range(1_000_000, 2_000_000)  #: physical scenes to train on
 VALID = range(2_000_000, 2_100_000)  #: physical scenes to monitor training with
 CALIBRATION = range(2_500_000, 2_600_000)  #: scenes that probabilities are calibrated on
 FROZEN = range(3_000_000, 3_001_000)  #: the frozen test set
-CRUDE = range(4_000_000, 4_100_000)  #: scenes of another renderer, to select checkpoints
 PAINTED = range(5_000_000, 6_000_000)  #: painted scenes to train on
 
 

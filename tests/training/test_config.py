@@ -3,14 +3,14 @@ import json
 import pytest
 
 from benchmarks.training.config import EngineSettings, config_from, save_config
-from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.detector.train import DetectorConfig
 from benchmarks.training.stored_configs import CONFIGS, load_config
 
 
 @pytest.mark.parametrize("name", ["detector", "detector_small"])
 def test_the_committed_configurations_are_valid(name):
     config = load_config(name, DetectorConfig)
-    assert config.engine.select == "crude_f1"
+    assert config.engine.steps > 1
 
 
 def test_a_configuration_comes_back_from_its_file(tmp_path):
@@ -39,10 +39,9 @@ def test_every_value_is_written_out(tmp_path):
         ({"engine": {"steps": 0}}, r"engine\.steps is 0"),
         ({"engine": {"steps": 1, "ema": 1.0}}, r"engine\.ema is 1\.0"),
         ({"engine": 3}, "engine is 3, but must be an object"),
-        ({"engine": {"steps": 1}, "model": {"widths": [8, "9"]}}, r"model\.widths is '9'"),
-        ({"engine": {"steps": 1}, "data": {"shares": {"a": "b"}}}, r"data\.shares\.a is 'b'"),
-        ({"engine": {"steps": 1}, "data": {"size": 250}}, "multiple of 16"),
-        ({"engine": {"steps": 1}, "loss": {"line_bce": -1}}, "none may be negative"),
+        ({"engine": {"steps": 1}, "widths": [8, "9", 8, 8]}, "widths is '9'"),
+        ({"engine": {"steps": 1}, "side": 250}, "multiple of 16"),
+        ({"engine": {"steps": 1}, "painted": 0}, "painted is 0"),
     ],
 )
 def test_what_does_not_fit_is_named(values, message):

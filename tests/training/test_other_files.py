@@ -11,7 +11,7 @@ from PIL import Image
 
 from benchmarks.training import export
 from benchmarks.training.config import EngineSettings, save_config
-from benchmarks.training.detector.config import DetectorConfig
+from benchmarks.training.detector.train import DetectorConfig
 from benchmarks.training.engine import check_folder
 from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.training.detector import adapting
@@ -64,7 +64,7 @@ def test_adapt_takes_what_its_refusal_advises():
 def test_an_export_replaces_neither_labels_nor_a_text(name):
     Path("README.md").write_text("mine")
     with pytest.raises(ValueError, match="another name"):
-        export.export_detector("no run", name, ".")
+        export.export_columns("no run", name, ".")
 
 
 @pytest.mark.parametrize("name", ["log.csv", "checkpoint_best.pt"])

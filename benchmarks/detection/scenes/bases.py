@@ -1,4 +1,4 @@
-"""Measured and simulated images with labels, on which further things are painted."""
+"""Measured images with labels, on which further things are painted."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe import scene
 
-# How often each is the subject of a scene.
+# How often each is the subject of a scene, relative to the others.
 SUBJECTS = {
     "mixed": 0.16,
     "plain": 0.04,
@@ -39,11 +39,11 @@ SUBJECTS = {
     "network": 0.06,
     "cells": 0.06,
     "lamellae": 0.03,
-    "measured": 0.11,
-    "simulated": 0.12,
+    "measured": 0.17,
 }
-WEAK_BEAM_FRACTIONS = {"film": 0.7, "parallel": 0.45, "network": 0.45, "simulated": 0.0}
+WEAK_BEAM_FRACTIONS = {"film": 0.7, "parallel": 0.45, "network": 0.45}
 MEASURED_GROUND_FRACTION = 0.3  # of the painted scenes
+CLUTTERED_BASE_FRACTION = 0.6  # of the measured pictures with lines
 VIGNETTED_FRACTION = 0.15
 MIN_LIGHT = 0.25  # of the brightest, below which a line is not labelled
 MIN_GREY_CONTRAST = 0.05  # of a labelled line, over the range from black to white
@@ -52,21 +52,20 @@ MIN_ARRAY_CONTRAST = 1.5  # an array shows where one of its lines would not
 
 
 class Sources(NamedTuple):
-    """Measured pictures without and with dislocations, and simulated images."""
+    """Measured pictures without and with dislocations; without any, all is painted."""
 
     grounds: Sequence[Base]
     lined: Sequence[Base]
-    simulated: Sequence[Base]
 
 
 def compose_scene(seed: int, sources: Sources) -> tuple[np.ndarray, np.ndarray]:
     """Return an image of 8 bits with dark lines, and its labels."""
     rng = np.random.default_rng(seed)
     foil = Foil(rng)
-    subject = rng.choice(list(SUBJECTS), p=list(SUBJECTS.values()))
-    if subject in ("measured", "simulated"):
-        bases = sources.lined if subject == "measured" else sources.simulated
-        _clutter_base(foil, bases[rng.integers(len(bases))], 0.6 if subject == "measured" else 0.3)
+    odds = SUBJECTS if sources.lined else SUBJECTS | {"measured": 0.0}
+    subject = rng.choice(list(odds), p=np.array(list(odds.values())) / sum(odds.values()))
+    if subject == "measured":
+        _clutter_base(foil, sources.lined[rng.integers(len(sources.lined))])
     elif subject == "strained":
         _paint_strained(foil, seed)
     elif subject == "plain":
@@ -110,11 +109,11 @@ def _vignette(image: np.ndarray, foil: Foil) -> np.ndarray:
     return light * (image + foil.rng.uniform(0.5, 3) * np.median(image))
 
 
-def _clutter_base(foil: Foil, base: Base, cluttered_fraction: float) -> None:
+def _clutter_base(foil: Foil, base: Base) -> None:
     """Paint clutter over true lines, so that a measured look says nothing of what a ridge is."""
     paint_base(foil, base)
     bare = foil.log.copy()
-    clutter.paint_clutter(foil, int(foil.rng.random() < cluttered_fraction))
+    clutter.paint_clutter(foil, int(foil.rng.random() < CLUTTERED_BASE_FRACTION))
     _paint_grain(foil, log_uniform(foil.rng, 0.01, 0.2))
     foil.lines = -measure_ridges(bare).clip(0)
     depth = ndimage.maximum_filter(-foil.lines, 5)
@@ -141,7 +140,7 @@ def _paint_plain(foil: Foil) -> None:
 def _paint_subject(foil: Foil, subject: str, grounds: Sequence[Base]) -> None:
     rng = foil.rng
     is_measured = rng.random() < MEASURED_GROUND_FRACTION * (1.5 if subject == "mixed" else 0.6)
-    if is_measured:
+    if is_measured and grounds:
         paint_base(foil, grounds[rng.integers(len(grounds))])
     else:
         clutter.paint_background(foil)

@@ -13,10 +13,11 @@ from benchmarks.detection.scenes.bases import FAR_PX, Base, measure_distance
 from benchmarks.detection.scenes.foil import BOUNDARY, FRINGE, IGNORE, PARTICLE, UNCHECKED
 from benchmarks.detection.traced_pictures import Traced, list_traced, read_picture
 from hyperspy_stereo.lines.detection.detector import load_detector
+from hyperspy_stereo.lines.detection.neural_detector import unet_probability
+from hyperspy_stereo.lines.detection.passes import Passes
 from hyperspy_stereo.lines.detection.scale import choose_scale
 from hyperspy_stereo.neural.tiles import reduced
 
-TEACHER = "detector-lines-2"
 USUAL_WIDTH_PX = 5.0
 LINE_ZOOMS = (0.6, 1.35)
 # Pictures without dislocations: their names, their clutter, their zooms, and how often each counts.
@@ -31,7 +32,7 @@ GROUNDS = (
     (["npgold_01", "npgold_02"], BOUNDARY, (0.7, 1.6), 2),
     (["zro2_01", "zro2_02"], PARTICLE, (0.8, 1.8), 2),
 )
-# Pictures without clutter, in which the long lines of the plain U-Net serve as labels.
+# Pictures without clutter, in which the long lines of the shipped detector serve as labels.
 SELF_LABELLED = [
     *(f"fecral_{n}" for n in (37, 38, 40, 41, 42, 43, 44, 45, 46, 48, 50, 53, 64, 65, 66)),
     *("fecral_5401_network", "fecral_grid1_thick_lines", "fecral_roi9_100kx"),
@@ -56,10 +57,10 @@ def load_grounds(folders: Sequence[Path]) -> list[Base]:
 
 def load_lined(folders: Sequence[Path]) -> list[Base]:
     """Return the pictures with dislocations; traced ones count double, and cluttered ones more."""
-    bases = [_label_by_teacher(read_picture(name, folders)) for name in SELF_LABELLED]
+    bases = [_label_by_detector(read_picture(name, folders)) for name in SELF_LABELLED]
     for traced in list_traced("training"):
         n_copies = 3 if traced.name.startswith("cosmic") else 2
-        bases += n_copies * [_label_by_tracing(read_picture(traced.name, folders), traced)]
+        bases += n_copies * [load_traced(traced, folders)]
     return bases
 
 
@@ -67,18 +68,20 @@ def _reduce(image: np.ndarray, scale: float) -> np.ndarray:
     return reduced(image, (round(scale * image.shape[0]), round(scale * image.shape[1])))
 
 
-def _label_by_tracing(image: np.ndarray, traced: Traced) -> Base:
+def load_traced(traced: Traced, folders: Sequence[Path]) -> Base:
+    """Return a traced picture, reduced until its lines have the usual width."""
     scale = float(np.clip(USUAL_WIDTH_PX / traced.line_width, 0.45, 1.0))
-    image = _reduce(image, scale)
+    image = _reduce(read_picture(traced.name, folders), scale)
     is_line, is_ignored, is_boundary = traced.draw(image.shape)
     label = IGNORE * is_ignored + BOUNDARY * (measure_distance(is_boundary) < 5)
     return Base(image, measure_distance(is_line), label.astype(np.uint8), LINE_ZOOMS)
 
 
-def _label_by_teacher(image: np.ndarray) -> Base:
-    teacher = load_detector(TEACHER)
-    image = _reduce(image, min(choose_scale(image, np.ones(image.shape, bool), teacher).factor, 1))
-    probability = teacher.predict(image)[0]
+def _label_by_detector(image: np.ndarray) -> Base:
+    is_valid = np.ones(image.shape, bool)
+    scale = choose_scale(Passes(image, is_valid, load_detector().network), is_valid)
+    image = _reduce(image, min(scale.factor, 1))
+    probability, _ = unet_probability(image, scales=1.0, straight_boundaries=False)
     is_line = _keep_long(probability > MIN_SURE_PROBABILITY, MIN_SURE_LENGTH_PX)
     to_line = measure_distance(is_line)
     is_unsure = _keep_long(probability > MIN_UNSURE_PROBABILITY, MIN_UNSURE_LENGTH_PX)

@@ -12,7 +12,7 @@ from benchmarks.detection import lettered_scenes as letters
 from benchmarks.detection.scenes.foil import IGNORE, LETTERING, LINE, SIDE_PX, X, Y, sometimes
 from benchmarks.training.recipe.noise import acquire, random_recording
 from hyperspy_stereo.lines.detection.area.valid_area import blur_filling
-from hyperspy_stereo.lines.detection.scale import reduce_image
+from hyperspy_stereo.lines.detection.passes import reduce_image
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 
 # How often each is drawn.
@@ -46,7 +46,7 @@ def print_scene(
     black, white = (sometimes(rng, 0.4, 0, 0.3) for _ in range(2))
     image = black + (1 - black - white) * image
     if rng.random() < LETTERED_FRACTION:
-        image = _letter(image, label, rng)
+        image = add_lettering(image, label, rng)
     image = ndimage.gaussian_filter(image, sometimes(rng, 0.4, 0.3, 0.9))
     if rng.random() < CUT_FRACTION:
         image = _cut_area(image, label, rng)
@@ -70,7 +70,7 @@ def _cut_area(image: np.ndarray, label: np.ndarray, rng: np.random.Generator) ->
     return blur_filling(filled, is_dead).clip(0, 1)
 
 
-def _letter(image: np.ndarray, label: np.ndarray, rng: np.random.Generator) -> np.ndarray:
+def add_lettering(image: np.ndarray, label: np.ndarray, rng: np.random.Generator) -> np.ndarray:
     """Return an image with some drawings, which are entered into its label."""
     size = log_uniform(rng, 10, 44)
     for draw in rng.choice(list(DRAWINGS), rng.integers(1, 6), p=list(DRAWINGS.values())):

@@ -1,1 +1,1 @@
-"""The training of the U-Net that finds lines without DINOv2."""
+"""Training of the network that finds the lines of micrographs."""

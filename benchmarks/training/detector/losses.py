@@ -1,109 +1,69 @@
-"""Losses of the detector: cross-entropy, soft Dice, clDice; each with a weight per pixel.
-
-All take logits or probabilities of shape (N, H, W), a target of 0 and 1, and a weight that is 0
-where nothing is to be learnt. A perfect prediction costs nothing, a useless one about 1.
-"""
+"""What the teacher and the student minimise, and their scores on traced pictures."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 
-import torch
+import numpy as np
 from torch import Tensor
-from torch.nn import functional
+from torch.nn.functional import binary_cross_entropy_with_logits as cross_entropy
+
+from benchmarks.detection.scenes.bases import Base
+from benchmarks.detection.scenes.foil import HALF_WIDTH_PX, IGNORE
+from benchmarks.training.detector.networks import Pair
+from benchmarks.training.evaluation.scores import line_scores
+from benchmarks.training.kernels import on_device
+from hyperspy_stereo.lines.detection.network import normalised
+from hyperspy_stereo.neural.line_finder import CELL_PX, CORE, DIRECTION, RIDGE
+from hyperspy_stereo.training.recipe import scene
+
+LINES = slice(RIDGE, CORE + 1)
+WEIGHTS = {"entropy": 5.0, "dice": 0.5, "direction": 0.15, "clutter": 0.5, "imitation": 5.0}
+# Added to the areas of lines, so that a few pixels decide nothing.
+DICE_PRIOR_PX, DIRECTION_PRIOR_PX = 300, 100
+TOLERANCE_PX = 3.0
 
 
-@dataclass(frozen=True)
-class LossWeights:
-    """How much each loss counts; one with weight 0 is not computed."""
+def measure_losses(pair: Pair, batch: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return the loss with its parts. The student also imitates the teacher, on all pixels."""
+    teacher_lines, teacher_clutter = pair.teacher(batch["channels"])
+    student_lines, student_clutter = pair.student(batch["channels"])
+    of_teacher = _compare(teacher_lines.float(), teacher_clutter.float(), batch)
+    parts = _compare(student_lines.float(), student_clutter.float(), batch)
+    taught = teacher_lines[:, LINES].detach().float().sigmoid()
+    parts["imitation"] = batch["trust"] * cross_entropy(student_lines[:, LINES].float(), taught)
 
-    # 2, 0.5, 0 and 0.5 were the best in the feasibility study.
-    line_bce: float = 2.0
-    line_dice: float = 0.5
-    line_cldice: float = 0.0
-    boundary_bce: float = 0.5
-    # Weight of a line's pixel against one of the background in the cross-entropy. 1 keeps the
-    # probabilities honest; above it they are too high.
-    positive: float = 1.0
-    # Half the width of the widest line in px, for clDice.
-    skeleton_steps: int = 5
-
-    def __post_init__(self) -> None:
-        parts = (self.line_bce, self.line_dice, self.line_cldice, self.boundary_bce)
-        if min(parts) < 0 or max(parts[:3]) == 0:
-            raise ValueError(
-                f"loss weights are {parts}: none may be negative, and one of line_bce, line_dice "
-                "and line_cldice must be above 0."
-            )
-        if self.positive <= 0 or self.skeleton_steps < 1:
-            raise ValueError(
-                f"loss.positive is {self.positive}, loss.skeleton_steps {self.skeleton_steps}: "
-                "give values above 0."
-            )
+    parts = {name: WEIGHTS[name] * part for name, part in parts.items()}
+    parts["teacher"] = sum(WEIGHTS[name] * part for name, part in of_teacher.items())
+    return {"loss": sum(parts.values()), **parts}
 
 
-def cross_entropy(logit: Tensor, target: Tensor, weight: Tensor, positive: float = 1.0) -> Tensor:
-    """Mean binary cross-entropy, in nats."""
-    factor = torch.as_tensor(positive, dtype=logit.dtype, device=logit.device)
-    terms = functional.binary_cross_entropy_with_logits(
-        logit, target, pos_weight=factor, reduction="none"
-    )
-    return (terms * weight).sum() / weight.sum().clamp_min(1.0)
-
-
-def dice(probability: Tensor, target: Tensor, weight: Tensor) -> Tensor:
-    """1 - the soft Dice overlap of the whole batch."""
-    overlap = (weight * probability * target).sum()
-    total = (weight * (probability + target)).sum()
-    return 1 - (2 * overlap + 1e-3) / (total + 1e-3)
-
-
-def soft_skeleton(picture: Tensor, steps: int) -> Tensor:
-    """Skeleton of a soft mask by repeated thinning, with gradients."""
-    picture = picture[:, None]
-    skeleton = functional.relu(picture - _opened(picture))
-    for _ in range(steps):
-        picture = _eroded(picture)
-        rest = functional.relu(picture - _opened(picture))
-        skeleton = skeleton + functional.relu(rest - skeleton * rest)
-    return skeleton[:, 0]
-
-
-def cldice(probability: Tensor, target: Tensor, weight: Tensor, steps: int = 5) -> Tensor:
-    """1 - soft clDice: are the centre lines of each inside the other?"""
-    predicted = soft_skeleton(probability * (weight > 0), steps) * weight
-    true = soft_skeleton(target * (weight > 0), steps) * weight
-    precision = ((predicted * target).sum() + 1e-3) / (predicted.sum() + 1e-3)
-    recall = ((true * probability).sum() + 1e-3) / (true.sum() + 1e-3)
-    return 1 - 2 * precision * recall / (precision + recall)
-
-
-def detector_loss(
-    logits: Tensor, line: Tensor, boundary: Tensor, weight: Tensor, weights: LossWeights
-) -> dict[str, Tensor]:
-    """Return the weighted sum of the losses as "loss", and each of them by its name."""
-    logits, weight = logits.float(), weight.float()
-    line, boundary = line.float(), boundary.float()
-    logit = logits[:, 0]
-    makers = {
-        "line_bce": lambda: cross_entropy(logit, line, weight, weights.positive),
-        "line_dice": lambda: dice(logit.sigmoid(), line, weight),
-        "line_cldice": lambda: cldice(logit.sigmoid(), line, weight, weights.skeleton_steps),
-        "boundary_bce": lambda: cross_entropy(logits[:, 1], boundary, weight),
+def _compare(logits: Tensor, clutter: Tensor, batch: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    lines, weight = batch["lines"], batch["line_weight"]
+    probability = logits[:, LINES].sigmoid()
+    overlap = (weight * probability * lines).sum((2, 3))
+    total = (weight * (probability + lines)).sum((2, 3))
+    n_simulated = len(batch["direction"])  # only they have directions
+    core = lines[:n_simulated, CORE, None]
+    squared_errors = (logits[:n_simulated, DIRECTION] - batch["direction"]) ** 2
+    return {
+        "entropy": cross_entropy(logits[:, LINES], lines, weight * (1 + lines)),
+        "dice": 1 - ((2 * overlap + DICE_PRIOR_PX) / (total + DICE_PRIOR_PX)).mean(),
+        "direction": (core * squared_errors).sum() / (core.sum() + DIRECTION_PRIOR_PX),
+        "clutter": cross_entropy(clutter, batch["clutter"], batch["clutter_weight"]),
     }
-    factors = vars(weights)
-    parts = {name: make() for name, make in makers.items() if factors[name] > 0}
-    total = sum((factors[name] * part for name, part in parts.items()), logits.new_zeros(()))
-    return {"loss": total, **parts}
 
 
-def _eroded(picture: Tensor) -> Tensor:
-    """Soft erosion by a cross of 3 x 3 px."""
-    rows = -functional.max_pool2d(-picture, (3, 1), 1, (1, 0))
-    columns = -functional.max_pool2d(-picture, (1, 3), 1, (0, 1))
-    return torch.minimum(rows, columns)
-
-
-def _opened(picture: Tensor) -> Tensor:
-    """Soft opening: erosion, then dilation by a square of 3 x 3 px."""
-    return functional.max_pool2d(_eroded(picture), 3, 1, 1)
+def score_pictures(pair: Pair, pictures: Sequence[Base]) -> dict[str, float]:
+    """Return the mean F1 of each network's ridges, in one pass; nothing without pictures."""
+    scores: dict[str, list[float]] = {}
+    for picture in pictures:
+        window = tuple(slice(side - side % CELL_PX) for side in picture.image.shape)
+        channels = on_device(normalised(picture.image[window]))[None]
+        label = scene.LINE * (picture.to_line < HALF_WIDTH_PX)
+        label += scene.IGNORE * (picture.label & IGNORE > 0)
+        for name, network in pair.named_children():
+            ridge = network(channels)[0][0, RIDGE].sigmoid().cpu().numpy()
+            f1 = line_scores(ridge, label[window], TOLERANCE_PX)["f1"]
+            scores.setdefault(f"{name}_f1", []).append(f1)
+    return {name: float(np.nan_to_num(values).mean()) for name, values in scores.items()}

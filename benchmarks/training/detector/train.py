@@ -1,167 +1,208 @@
-"""Training of the detector from a configuration."""
+"""Train the network that finds the lines of micrographs, beside a teacher on DINOv2.
+
+Processes draw specimens and paint scenes. The device simulates the specimens, keeps all scenes,
+and makes the batches. A real training needs a CUDA card; a processor takes a few small steps.
+"""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable
+from collections.abc import Sequence
+from dataclasses import dataclass, fields, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
 import numpy as np
 import torch
+from torch import Tensor
 
-from benchmarks.training.config import save_config
-from benchmarks.training.detector.config import DataSettings, DetectorConfig
-from benchmarks.training.detector.losses import detector_loss
-from benchmarks.training.detector.validation import Validation
-from benchmarks.training.engine import Batch, TrainingResult, check_folder, load_state, train
-from benchmarks.training.recipe.augment import detector_sample
-from benchmarks.training.recipe.shards import ScenePool, SeedRanges, ShardStore
+from benchmarks.detection.scenes.composing import Sources, compose_scene
+from benchmarks.detection.scenes.foil import LINE, SIDE_PX
+from benchmarks.detection.scenes.printing import add_lettering
+from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.detector.crops import make_batch
+from benchmarks.training.detector.defects import draw_specimen
+from benchmarks.training.detector.losses import measure_losses, score_pictures
+from benchmarks.training.detector.networks import Pair
+from benchmarks.training.detector.pictures import Pictures, load_pictures
+from benchmarks.training.detector.scenes import MARGIN_PX, N_PLANES, compile_contrast, simulate
+from benchmarks.training.draws import integers, seed_torch
+from benchmarks.training.engine import TrainingResult, check_folder, load_state, prepared, train
+from benchmarks.training.kernels import empty
 from benchmarks.training.stored_configs import load_config
-from hyperspy_stereo.files import kinds
-from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.detection.neural_detector import normalised
-from hyperspy_stereo.neural.unet import ResidualUNet
-from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.weights.weight_files import load_weights
+from hyperspy_stereo.neural.line_finder import CELL_PX
+from hyperspy_stereo.weights.weight_files import NETWORK, check_target, read_info, save_weights
+
+WEIGHTS = "weights.safetensors"  # in the folder of a run
+SHIPPED = "detector-lines-4"  # whose thresholds new weights take
+# The first number of a seed says what it is for.
+SPECIMEN_SEEDS, PAINTING_SEEDS, FOIL_SEEDS, CROP_SEEDS = range(4)
+MIN_PAINTING_SEED = 14_000_000  # above those of all scenes that are scored
+MIN_SIDE_PX = 32
+LETTERINGS_PER_SUPPLY = 4
+BACKGROUND_ZOOMS, UNLABELLED_ZOOMS = (0.5, 2.0), (0.6, 1.8)
+TRUST_FRACTION = 0.2  # of the steps, over which the student comes to imitate the teacher
+
+
+@dataclass(frozen=True)
+class DetectorConfig:
+    """Settings for training the detector.
+
+    Attributes
+    ----------
+    engine : EngineSettings
+        The length and the rates. Its `workers` draw and paint, and its `seed` chooses the scenes.
+    widths, n_layers : tuple of int, int
+        Channels and transformer layers of the `LineFinder`.
+    n_teacher_layers : int
+        Layers of DINOv2 that the teacher has, up to 12.
+    side : int
+        Side of a crop, px.
+    simulated, painted, unlabelled : int
+        Crops of each kind in a step.
+    steps_per_supply, new_simulated, new_painted : int
+        Steps between two supplies of new scenes, and the scenes of each kind in a supply. All
+        scenes stay on the device, at 5 and 3 bytes for each pixel.
+    """
+
+    engine: EngineSettings
+    widths: tuple[int, int, int, int] = (32, 64, 128, 256)
+    n_layers: int = 4
+    n_teacher_layers: int = 9
+    side: int = SIDE_PX
+    simulated: int = 28
+    painted: int = 28
+    unlabelled: int = 8
+    steps_per_supply: int = 8
+    new_simulated: int = 32
+    new_painted: int = 64
+
+    def __post_init__(self) -> None:
+        if self.side % CELL_PX or not MIN_SIDE_PX <= self.side <= SIDE_PX:
+            raise ValueError(
+                f"side is {self.side}, but must be a multiple of {CELL_PX} from {MIN_SIDE_PX} to "
+                f"{SIDE_PX}."
+            )
+        for field in fields(self):
+            value = getattr(self, field.name)
+            if isinstance(value, int) and value <= 0:
+                raise ValueError(f"{field.name} is {value}, but must be above 0.")
+
+    def count_supplies(self, step: int) -> int:
+        """Return how many supplies have arrived for a step; the first step is 0."""
+        return 1 + step // self.steps_per_supply
 
 
 def run(
-    config_path: str | Path,
-    out: str | Path,
-    resume: bool = False,
-    data: str | Path = "training_data",
-    watch: str | Path | None = None,
+    config_path: str | Path, out: str | Path, resume: bool = False, folders: Sequence[Path] = ()
 ) -> TrainingResult:
-    """Train a detector; ``out/best.safetensors`` is the snapshot that the crude scenes choose.
-
-    Parameters
-    ----------
-    config_path : str or Path
-        JSON file, or the name of a committed configuration.
-    out : str or Path
-        Folder of the run, see `engine.train`.
-    resume : bool
-        Continue the run in `out`.
-    data : str or Path
-        Folder of the stores of scenes.
-    watch : str or Path, optional
-        Folder with an annotated picture whose score is logged.
-
-    Raises
-    ------
-    ValueError
-        If the configuration, the data or the folder do not fit.
-    """
+    """Train with the pictures of some `folders`, and leave the student's weights in `out`."""
     config = load_config(config_path, DetectorConfig)
     out = Path(out)
     check_folder(config, out, resume)
-    model = build(config) if resume else started(config)
-    record = out / "data.json"
-    kinds.TRAINING_SCENES.check_target(record, makes_folder=True)
-    if resume and record.is_file():  # the stores may have grown since
-        scenes = json.loads(record.read_text(encoding="utf-8"))
-    else:
-        scenes = inventory(data, config.data)
-    batches = batches_of(data, config.data, config.engine.seed, scenes)
-    validation = Validation(config.validation, data, watch)
-    save_config(config, out / "config.json")
-    write_file(record, json.dumps(scenes, indent=2) + "\n")
-    loss = loss_of(config)
-    return train(model, batches, loss, config.engine, out, validate=validation, resume=resume)
-
-
-def loss_of(config: DetectorConfig) -> Callable[[torch.nn.Module, Batch], dict[str, torch.Tensor]]:
-    """Return the loss of a configuration, for `engine.train`."""
-
-    def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
-        if config.keep_norms:
-            for part in network.modules():
-                if isinstance(part, torch.nn.BatchNorm2d):
-                    part.eval()
-        line, boundary, weight = (batch[name] for name in ("line", "boundary", "weight"))
-        return detector_loss(network(batch["image"]), line, boundary, weight, config.loss)
-
-    return loss
-
-
-def inventory(folder: str | Path, settings: DataSettings) -> dict[str, dict[str, Any]]:
-    """List the scenes that the stores hold now, for the record of a run."""
-    found = {}
-    for name, share in settings.shares.items():
-        if share > 0:
-            store = ShardStore(Path(folder) / name)
-            seeds = np.sort(store.seeds)
-            ranges = np.split(seeds, np.flatnonzero(np.diff(seeds) != 1) + 1)
-            found[name] = {
-                "renderer": store.infos[0][0].get("renderer", ""),
-                "share": share,
-                "count": len(store),
-                "seeds": [[int(part[0]), int(part[-1])] for part in ranges],
-            }
-            pictures = sorted(p.stem for p in (store.folder / "grounds").glob("*.npz"))
-            if pictures:
-                found[name]["grounds"] = pictures
-    return found
-
-
-def batches_of(
-    folder: str | Path, settings: DataSettings, seed: int, scenes: dict[str, dict[str, Any]]
-) -> Callable[[int], dict[str, np.ndarray]]:
-    """Return the function that makes the batch of a step from the scenes of an `inventory`."""
-    stores = [SeedRanges(ShardStore(Path(folder) / n), s["seeds"]) for n, s in scenes.items()]
-    pool = ScenePool(stores, [settings.shares[name] for name in scenes])
-    draw = partial(detector_batch, size=settings.size, dimmed=settings.dimmed)
-    return partial(draw, pool=pool, seed=seed, batch=settings.batch)
-
-
-def detector_batch(
-    step: int, pool: ScenePool, seed: int, batch: int, size: int, dimmed: float = 0.0
-) -> dict[str, np.ndarray]:
-    """Return the batch of one step."""
-    samples = []
-    for number in range(batch):
-        rng = np.random.default_rng([seed, step, number])
-        image, *labels = detector_sample(pool.draw(rng), rng, size)
-        channels = normalised(image)
-        if rng.random() < dimmed:
-            channels = _dim(channels, rng)
-        samples.append((channels, *labels))
-    image, line, boundary, weight = map(np.stack, zip(*samples, strict=True))
-    return {"image": image, "line": line, "boundary": boundary, "weight": weight}
-
-
-def _dim(channels: np.ndarray, rng: np.random.Generator) -> np.ndarray:
-    """Return the channels of a crop as in a whole view that has much darker and brighter parts."""
-    view_contrast = log_uniform(rng, 0.1, 1.0)
-    # The local channel fades too, once its deviation falls below the floor that the view sets.
-    local_contrast = min(1.0, view_contrast * rng.uniform(2.5, 6.0))
-    level = (1 - view_contrast) * rng.uniform(-0.5, 0.5)
-    local, whole = channels
-    return np.stack([local_contrast * local, view_contrast * whole + level]).astype(np.float32)
-
-
-def build(config: DetectorConfig) -> ResidualUNet:
-    """Return the network with the fresh weights of the configuration's seed."""
+    check_target(out / WEIGHTS, "detector")
+    thresholds = read_info(SHIPPED, "detector")["thresholds"]
+    compile_contrast(config.side + 2 * MARGIN_PX)  # a missing compiler is reported at once
     torch.manual_seed(config.engine.seed)
-    return ResidualUNet(widths=config.model.widths)
+    pair = Pair(config.widths, config.n_layers, config.n_teacher_layers)
+    pair.teacher.dino.load_pretrained()
+    pictures = load_pictures(folders)
+    save_config(config, out / "config.json")
+
+    torch.backends.cudnn.benchmark = True
+    result = train(
+        pair,
+        Batches(config, pictures),
+        measure_losses,
+        replace(config.engine, workers=0),  # only this process has the scenes
+        out,
+        validate=partial(score_pictures, pictures=pictures.validation),
+        resume=resume,
+        optimizer=pair.make_optimizer,
+    )
+    if result.best_step:
+        pair.load_state_dict(load_state(out / "best.safetensors")[0])
+        info = {"name": out.resolve().name, "version": "1", "kind": "detector"}
+        info[NETWORK] = type(pair.student).__name__
+        info |= {"architecture": pair.student.architecture, "thresholds": thresholds}
+        save_weights(out / WEIGHTS, pair.student.state_dict(), info)
+    return result
 
 
-def started(config: DetectorConfig) -> ResidualUNet:
-    """Return the network that a run begins with: fresh, or with the weights of `config.start`."""
-    model = build(config)
-    if config.start is None:
-        return model
-    path = Path(config.start)
-    # a run's snapshot has no JSON next to it, and so no checksum; exported weights have
-    snapshot = path.suffix == ".safetensors" and not path.with_suffix(".json").exists()
-    state, _ = load_state(path) if snapshot else load_weights(config.start, "detector")
-    try:
-        model.load_state_dict(state)
-    except RuntimeError as error:
-        raise ValueError(
-            f"the weights {config.start} do not fit model.widths {list(config.model.widths)}: give "
-            "the widths they were trained with (see their model card), or leave start out."
-        ) from error
-    return model
+class Supply(NamedTuple):
+    """The tables of new specimens, and new painted scenes and letterings as `make_batch` takes."""
+
+    tables: list[np.ndarray]
+    painted: np.ndarray
+    letters: np.ndarray
+
+
+def make_supply(config: DetectorConfig, sources: Sources, number: int) -> Supply:
+    """Return the supply of a number."""
+    seed = config.engine.seed, number
+    specimens = [
+        draw_specimen([SPECIMEN_SEEDS, *seed, index], config.side + 2 * MARGIN_PX).tabulate()
+        for index in range(config.new_simulated)
+    ]
+    tables = [np.stack(each) for each in zip(*specimens, strict=True)]
+
+    rng = np.random.default_rng([PAINTING_SEEDS, *seed])
+    painted = []
+    for scene_seed in rng.integers(MIN_PAINTING_SEED, 2**31, config.new_painted).tolist():
+        image, bits = compose_scene(scene_seed, sources)
+        painted.append([image, bits, np.uint8(255) * (bits & LINE > 0)])
+    black_and_white = np.array([0, 1], np.float32)[:, None, None]
+    bits = np.zeros((SIDE_PX, SIDE_PX), np.uint8)
+    letters = [add_lettering(black_and_white, bits, rng) for _ in range(LETTERINGS_PER_SUPPLY)]
+    window = np.s_[..., : config.side, : config.side]
+    grey_letters = np.rint(255 * np.array(letters)).astype(np.uint8)
+    return Supply(tables, np.array(painted)[window], grey_letters[window])
+
+
+class Batches:
+    """The batch of each step, for steps that follow each other from any first one."""
+
+    def __init__(self, config: DetectorConfig, pictures: Pictures) -> None:
+        self.config = config
+        self.pictures = pictures
+        n_supplies = config.count_supplies(config.engine.steps - 1)
+        make = partial(make_supply, config, pictures.sources)
+        self._supplies = prepared(make, 0, replace(config.engine, steps=n_supplies))
+        self._n_stored = 0
+
+        def allocate(n_scenes: int, n_planes: int) -> Tensor:
+            shape = n_supplies, n_scenes, n_planes, config.side, config.side
+            return empty(*shape, dtype=torch.uint8)
+
+        self._simulated = allocate(config.new_simulated, N_PLANES)
+        self._painted = allocate(config.new_painted, 3)
+        self._letters = allocate(LETTERINGS_PER_SUPPLY, 2)
+
+    def __call__(self, step: int) -> dict[str, Tensor]:
+        config = self.config
+        while self._n_stored < config.count_supplies(step):  # a resumed run makes all again
+            self._store(next(self._supplies))
+        seed_torch(CROP_SEEDS, config.engine.seed, step)
+        batch = make_batch(
+            self._draw(self._simulated, config.simulated),
+            self._draw(self._letters, config.simulated),
+            self._draw(self._painted, config.painted),
+            self.pictures.unlabelled.draw_windows(config.unlabelled, config.side, UNLABELLED_ZOOMS),
+        )
+        trust = min(step / (TRUST_FRACTION * config.engine.steps), 1.0)
+        return batch | {"trust": torch.tensor(trust)}
+
+    def _store(self, supply: Supply) -> None:
+        config = self.config
+        seed_torch(FOIL_SEEDS, config.engine.seed, self._n_stored)
+        backgrounds = self.pictures.backgrounds.draw_windows(
+            config.new_simulated, config.side + 2 * MARGIN_PX, BACKGROUND_ZOOMS
+        )
+        self._simulated[self._n_stored] = simulate(supply.tables, backgrounds)
+        self._painted[self._n_stored] = torch.from_numpy(supply.painted)
+        self._letters[self._n_stored] = torch.from_numpy(supply.letters)
+        self._n_stored += 1
+
+    def _draw(self, store: Tensor, n: int) -> Tensor:
+        scenes = store[: self._n_stored].flatten(0, 1)
+        return scenes[integers(len(scenes), n).long()]

@@ -13,7 +13,7 @@ from scipy.spatial import cKDTree
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.lines.matches import MatchedLines
-from hyperspy_stereo.topology.masks import centre_line_scores, harmonic_mean, near, share_of
+from hyperspy_stereo.topology.masks import centre_line_scores, near, share_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
 
 
@@ -78,16 +78,6 @@ def line_scores(
         "boundary_as_line": share_of(called, boundary),
         "boundary_pixels": int(boundary.sum()),
     }
-
-
-def mask_scores(mask: ArrayLike, truth: ArrayLike, tolerance: float = 2.0) -> dict[str, float]:
-    """Score the pixels of a mask against those of a mask drawn by hand."""
-    mask, truth = np.asarray(mask, bool), np.asarray(truth, bool)
-    if mask.shape != truth.shape:
-        raise ValueError(f"masks have the shapes {mask.shape} and {truth.shape}; they must match.")
-    precision = share_of(near(truth, tolerance), mask)
-    recall = share_of(near(mask, tolerance), truth)
-    return {"f1": harmonic_mean(precision, recall), "precision": precision, "recall": recall}
 
 
 def matchable(scene: Scene) -> np.ndarray:

@@ -12,7 +12,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from benchmarks.training.light_field.draws import (
+from benchmarks.training.draws import (
     arange,
     bernoulli,
     integers,
@@ -20,13 +20,14 @@ from benchmarks.training.light_field.draws import (
     normal,
     uniform,
 )
+from benchmarks.training.kernels import on_device
 from benchmarks.training.light_field.features import (
     PIXELS_PER_THREAD,
     light_fields,
     network_input,
     transformed,
 )
-from benchmarks.training.light_field.kernels import MARGIN, launch, on_device
+from benchmarks.training.light_field.kernels import MARGIN, launch
 from benchmarks.training.light_field.labels import DEPTH, DIAMETER, SIGN, TANGENT
 from benchmarks.training.light_field.scenes import N_VIEWS, TABLE_ROWS
 from benchmarks.training.light_field.targets import targets

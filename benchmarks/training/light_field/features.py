@@ -14,8 +14,9 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from benchmarks.training.light_field.draws import arange
-from benchmarks.training.light_field.kernels import MARGIN, empty, launch, on_device
+from benchmarks.training.draws import arange
+from benchmarks.training.kernels import empty, on_device
+from benchmarks.training.light_field.kernels import MARGIN, launch
 from hyperspy_stereo.engines.light_field import features as engine
 from hyperspy_stereo.engines.light_field.features import COARSE_SIGMAS, FINE_SIGMAS, NOISE_ENERGY
 from hyperspy_stereo.engines.light_field.field import MIN_BACKGROUND, _background_factor

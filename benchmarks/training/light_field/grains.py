@@ -10,7 +10,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from benchmarks.training.light_field.kernels import empty, launch, on_device
+from benchmarks.training.kernels import empty, on_device
+from benchmarks.training.light_field.kernels import launch
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.simulation.contrast import strain_volume
 from hyperspy_stereo.simulation.contrast.column_field import _segment_table, straight_segments

@@ -6,8 +6,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from benchmarks.training.kernels import empty, on_device
 from benchmarks.training.light_field.grains import beam_images
-from benchmarks.training.light_field.kernels import empty, launch, on_device
+from benchmarks.training.light_field.kernels import launch
 from benchmarks.training.light_field.scenes import N_VIEWS, Scene
 
 

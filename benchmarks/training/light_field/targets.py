@@ -6,8 +6,9 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from benchmarks.training.light_field.draws import arange, normal, uniform
-from benchmarks.training.light_field.kernels import MARGIN, empty, launch
+from benchmarks.training.draws import arange, normal, uniform
+from benchmarks.training.kernels import empty
+from benchmarks.training.light_field.kernels import MARGIN, launch
 from benchmarks.training.light_field.labels import DEPTH, WEIGHT
 from benchmarks.training.light_field.scenes import NOWHERE, TABLE_ROWS
 from hyperspy_stereo.engines.light_field.cores import OTHER_GRAIN, VACUUM

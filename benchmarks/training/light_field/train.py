@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-import numpy as np
 import torch
 from torch import Tensor
 
 from benchmarks.training.config import EngineSettings, save_config
+from benchmarks.training.draws import arange, seed_torch, uniform
 from benchmarks.training.engine import TrainingResult, check_folder, load_state, prepared, train
 from benchmarks.training.light_field.crops import (
     TEXTURE_SIDE_PX,
@@ -23,7 +23,6 @@ from benchmarks.training.light_field.crops import (
     draw_noise,
     random_crops,
 )
-from benchmarks.training.light_field.draws import arange, uniform
 from benchmarks.training.light_field.kernels import compiled_kernels
 from benchmarks.training.light_field.losses import loss, validation_losses
 from benchmarks.training.light_field.rendering import ScenePool
@@ -157,10 +156,10 @@ class Batches:
             self._pool.put(number, scene)
             self._n_rendered = number + 1
         if self._noise is None or step % STEPS_PER_NOISE == 0:
-            _seed_torch(NOISE_SEEDS, config.engine.seed, step // STEPS_PER_NOISE)
+            seed_torch(NOISE_SEEDS, config.engine.seed, step // STEPS_PER_NOISE)
             self._noise = draw_noise(config.side)
 
-        _seed_torch(CROP_SEEDS, config.engine.seed, step)
+        seed_torch(CROP_SEEDS, config.engine.seed, step)
         # Later specimens are drawn more often, as the earlier ones have had more steps.
         ranks = (n_kept * uniform(0, 1, config.batch).sqrt()).long().clamp(max=n_kept - 1)
         scenes = self._pool.take(n_specimens - n_kept + ranks)
@@ -172,7 +171,7 @@ def _validation_batches(config: LightFieldConfig, overlays: Overlays) -> list[di
     pool = ScenePool(config.validation_specimens)
     for number, scene in _scenes(config, [VALIDATION_SEEDS], range(pool.capacity)):
         pool.put(number, scene)
-    _seed_torch(VALIDATION_SEEDS)
+    seed_torch(VALIDATION_SEEDS)
     noise = draw_noise(config.side)
     numbers = arange(CROPS_PER_VALIDATION_SPECIMEN * pool.capacity).long()
     return [random_crops(pool.take(part), overlays, noise) for part in numbers.split(config.batch)]
@@ -188,7 +187,3 @@ def _scenes(
 
 def _numbered_scene(seed: list[int], side: int, number: int) -> tuple[int, Scene]:
     return number, random_scene([*seed, number], side)
-
-
-def _seed_torch(*numbers: int) -> None:
-    torch.manual_seed(int(np.random.SeedSequence(numbers).generate_state(1)[0]))

@@ -65,7 +65,7 @@ class MatcherConfig:
 
 
 def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
-    """Train a descriptor; its arguments, result and errors are those of `detector.train.run`."""
+    """Train a descriptor with a JSON file or a committed configuration; see `engine.train`."""
     config = load_config(config_path, MatcherConfig)
     check_folder(config, out, resume)
     batches, held = PairBatches(config), PairBatches(config, valid=True)

@@ -2,143 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import numpy as np
 from scipy import ndimage as ndi
 
 from benchmarks.training.recipe import noise, warp
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
-from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
+from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene
 
 HALF_WIDTH = 1.5  # px, of a line's label at whatever scale
-
-
-def detector_sample(
-    scene: Scene, rng: np.random.Generator, size: int = 256
-) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
-    """One view of a scene as a microscope might have recorded it, with its labels.
-
-    The view is randomly rotated and mirrored, scaled by 0.7-1.4 (sometimes 0.5-1.6), bent and
-    drifted, lit unevenly, its contrast weakened, strengthened or inverted, blurred, counted at
-    60-10,000 electrons by an unsteady beam, smoothed or brought from a coarser grid, and stored
-    in few grey levels. Lines in the labels stay 3 px wide at any scale.
-
-    Parameters
-    ----------
-    scene : Scene
-        Clean views. Where a sample reaches beyond them they are mirrored.
-    rng : numpy.random.Generator
-        The same state gives the same sample.
-    size : int
-        Height and width of the sample, px.
-
-    Returns
-    -------
-    image : (size, size) float32 ndarray
-        On an arbitrary scale.
-    line, boundary : (size, size) uint8 ndarray
-        1 on lines, and on boundaries.
-    weight : (size, size) float32 ndarray
-        0 where nothing is trained: what the scene ignores, where a line lies on a boundary, and
-        where noise hides it. In painted scenes, whose lines may be fainter than any of a
-        microscope, also where the texture around hides it.
-
-    Examples
-    --------
-    >>> blank = np.zeros((2, 64, 64), np.uint8)
-    >>> scene = Scene(blank + 0.5, blank, blank * np.nan, blank)
-    >>> detector_sample(scene, np.random.default_rng(0), 32)[0].shape
-    (32, 32)
-    """
-    view = int(rng.integers(2))
-    if (scene.label[view] & IGNORE).all():  # of a user's pairs often one view is labelled
-        view = 1 - view
-    label = np.ascontiguousarray(scene.label[view])
-    clean = np.ascontiguousarray(scene.clean[view], np.float32)
-    coarse = log_uniform(rng, 1.2, 2.8) if rng.random() < 0.25 else 1.0
-    positions, scale = _random_grid(label, size, coarse, rng)
-    rows, columns = (position[:size, :size] for position in positions(1.0))
-    edge = warp.line_edge(label, rows, columns)
-    line = (edge <= HALF_WIDTH * (scale - 1)).astype(np.uint8)
-    bits = warp.nearest(label, rows, columns)
-    boundary = ((bits & BOUNDARY) > 0).astype(np.uint8)
-    dropped = (bits & IGNORE > 0) | ((line & boundary) > 0)
-    # what the source calls a line and the thinner label does not is neither
-    dropped |= (bits & LINE > 0) & (line == 0) & (edge <= HALF_WIDTH * (scale - 1) + 0.25)
-    weight = np.where(dropped, np.float32(0), np.float32(1))
-    if coarse == 1.0:
-        picture = warp.sampled(clean, rows, columns)
-    else:  # softened by what a coarse pixel collects, or the coarse grid would alias
-        picture = warp.sampled(noise.softened(clean, 0.4 * (coarse * scale)), *positions(coarse))
-    background = float(np.clip(np.median(picture[::2, ::2]), 0.05, 1))
-    picture = noise.lit(picture, rng)
-    how = noise.random_recording(rng, background)
-    weight[drowned(picture, line, how["dose"], how.get("read_noise", 0.0), coarse)] = 0
-    sideways = rng.random() < 0.08  # rectified views are rotated after they were recorded
-    picture = noise.acquire(picture.T if sideways else picture, rng=rng, **how)
-    picture = picture.T if sideways else picture
-    if coarse > 1.0:
-        at = np.broadcast_to(np.arange(size, dtype=np.float32) / np.float32(coarse), (size, size))
-        enlarge = warp.sampled if rng.random() < 0.5 else warp.sampled_linear
-        picture = enlarge(np.ascontiguousarray(picture), np.ascontiguousarray(at.T), at)
-    image = noise.random_storage(picture, rng)
-    if scene.info.get("renderer") == "painted":
-        weight[buried(image, line)] = 0
-    if rng.random() < 0.05:
-        _blank_margin(image, line, boundary, rng)
-    return np.ascontiguousarray(image), line, boundary, weight
-
-
-def _random_grid(
-    label: np.ndarray, size: int, coarse: float, rng: np.random.Generator
-) -> tuple[Callable[[float], tuple[np.ndarray, np.ndarray]], float]:
-    """A random window, as a function from grid spacing to rows and columns, and its scale."""
-    low, high = (0.5, 1.6) if rng.random() < 0.15 else (0.7, 1.4)
-    # what comes from a coarse grid is soft already: lines that are too thin there were never seen
-    zoom = log_uniform(rng, max(low, 0.45 * coarse), max(high, 0.9 * coarse))
-    angle = rng.uniform(0, 2 * np.pi) if rng.random() < 0.7 else 0.5 * np.pi * rng.integers(4)
-    c, s = np.cos(angle) / zoom, np.sin(angle) / zoom
-    matrix = np.array([[c, s], [-s, c]])
-    if rng.random() < 0.5:
-        matrix[:, 1] *= -1
-    if rng.random() < 0.3:  # pixels that are not square, and grids that are not at right angles
-        matrix = matrix @ (np.eye(2) + rng.normal(0, 0.03, (2, 2)))
-    height, width = label.shape
-    middle = np.array([rng.uniform(0, height), rng.uniform(0, width)])
-    if rng.random() < 0.85:
-        found = np.flatnonzero(label & LINE)
-        if found.size:
-            chosen = int(found[rng.integers(found.size)])
-            middle = np.array(divmod(chosen, width)) + rng.normal(0, 0.2 * size / zoom, 2)
-    # as much of the window within the scene as fits
-    inner = np.minimum(0.5 * size * np.abs(matrix).sum(axis=1), 0.5 * np.array(label.shape))
-    middle = np.clip(middle, inner, label.shape - inner)
-    origin = middle - matrix @ np.full(2, 0.5 * (size - 1))
-    knots, drift, flyback = np.zeros((2, 6, 6)), np.zeros((2, 4)), 0.0
-    if rng.random() < 0.5:
-        knots = rng.normal(0, rng.uniform(0.5, 6.0), (2, 6, 6))
-    if rng.random() < 0.4:
-        drift = rng.normal(0, rng.uniform(0.3, 4.0), (2, 4)) / np.arange(1, 5) ** 1.5
-        flyback = rng.normal(0, 3.0)
-
-    def positions(step: float) -> tuple[np.ndarray, np.ndarray]:
-        along = np.arange(0, size - 1 + 1e-6 + step, step, dtype=np.float32)
-        share = np.clip(along / size, 0, 1)
-        slow = np.stack([np.cos(np.pi * k * share) for k in range(1, 5)])
-        down, across = (drift @ slow).astype(np.float32)
-        late = np.float32(flyback) * np.exp(-along / (0.03 * size))
-        y = (along + down)[:, None]
-        x = along[None, :] + across[:, None] + late[None, :]
-        found = []
-        for axis in (0, 1):
-            position = matrix[axis, 0] * y + matrix[axis, 1] * x + origin[axis]
-            if knots.any():
-                position = position + warp.smooth_field(knots[axis], share, share)
-            found.append(position.astype(np.float32))
-        return found[0], found[1]
-
-    return positions, float(np.sqrt(abs(np.linalg.det(matrix))))
 
 
 def drowned(
@@ -190,30 +61,6 @@ def drowned(
         for n, m in zip(line.shape, hidden.shape, strict=True)
     )
     return hidden[np.ix_(rows, columns)] & (line > 0)
-
-
-def buried(image: np.ndarray, line: np.ndarray) -> np.ndarray:
-    """Pixels (H, W) of lines that hardly stand out from the texture around them."""
-    # a network that is trained to find such lines finds lines in any mottle
-    detail = ndi.gaussian_filter(image, 1.2, truncate=3) - ndi.gaussian_filter(image, 6, truncate=2)
-    contrast = np.abs(detail).astype(np.float32)
-    on, off = line > 0, ndi.uniform_filter(line.astype(np.float32), 9) < 1e-3
-
-    def mean(where: np.ndarray, size: int) -> np.ndarray:
-        share = ndi.uniform_filter(where.astype(np.float32), size)
-        return ndi.uniform_filter(np.where(where, contrast, 0), size) / np.maximum(share, 1e-4)
-
-    return on & (mean(on, 21) < 1.4 * mean(off, 61))
-
-
-def _blank_margin(image, line, boundary, rng):
-    """Blank one margin of the picture in place, as alignment does."""
-    size = len(image)
-    value = image.min() if rng.random() < 0.7 else float(np.median(image))
-    width = int(rng.integers(3, size // 4 + 3))
-    chosen = (slice(width) if rng.random() < 0.5 else slice(-width, None), slice(None))
-    chosen = chosen if rng.random() < 0.5 else chosen[::-1]
-    image[chosen], line[chosen], boundary[chosen] = value, 0, 0
 
 
 def pair_sample(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 import numpy as np
@@ -13,13 +12,12 @@ from benchmarks.training.recipe.along_lines import cover_with_particles, paint_t
 from benchmarks.training.recipe.canvas import Canvas
 from benchmarks.training.recipe.line_appearance import random_appearance, random_style
 from benchmarks.training.recipe.lines2d import along_trace, line_group
-from benchmarks.training.recipe.real_grounds import Ground, paint_picture
 from benchmarks.training.recipe.surroundings import Wall
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe.scene import IGNORE, LINE, Scene
 
 
-def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) -> Scene:
+def painted_scene(seed: int, side: int = 384) -> Scene:
     """Paint a random pair of views of lines in a foil, with exact labels and disparity.
 
     Nothing here solves a diffraction problem: lines are curves in space with a profile, and
@@ -32,8 +30,6 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
         The same seed paints the same scene.
     side : int
         Height and width of the views, px; room for crops of 256 px after rotation.
-    grounds : sequence of Ground, optional
-        Real pictures to paint on, from `real_grounds.emptied`, instead of painted ones.
 
     Raises
     ------
@@ -55,23 +51,18 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
     half_range = log_uniform(rng, 2, 28) * side / 384
     canvas = Canvas(side, rng, half_range, float(rng.normal(0, 1.5)))
     dark_field = bool(rng.random() < 0.12)
-    groups, walls = 0, []
-    if grounds:
-        dark_field = False
-        paint_picture(canvas, grounds)
-    else:
-        surroundings.paint_background(canvas)
-        canvas.faint = max(canvas.faint, 0.5 * _roughness(canvas.image))  # below it is buried
-        groups = int(rng.choice([0, 1, 2, 3], p=[0.35, 0.35, 0.2, 0.1]))
-        walls = surroundings.paint_boundaries(canvas, groups)
-        if rng.random() < 0.2:
-            surroundings.paint_slip_traces(canvas)
+    surroundings.paint_background(canvas)
+    canvas.faint = max(canvas.faint, 0.5 * _roughness(canvas.image))  # below it is buried
+    groups = int(rng.choice([0, 1, 2, 3], p=[0.35, 0.35, 0.2, 0.1]))
+    walls = surroundings.paint_boundaries(canvas, groups)
+    if rng.random() < 0.2:
+        surroundings.paint_slip_traces(canvas)
     if dark_field:
         canvas.image *= np.float32(rng.uniform(0.15, 0.5))
     brightest = float(np.percentile(canvas.image[:, ::4, ::4], 99.5))
     if brightest > 0.9:  # next to nothing is brighter than the beam
         canvas.image *= np.float32(rng.uniform(0.6, 0.95) / brightest)
-    hole = surroundings.paint_hole(canvas) if not grounds and rng.random() < 0.06 else None
+    hole = surroundings.paint_hole(canvas) if rng.random() < 0.06 else None
     curves = _cut(_curves(side, walls, rng), walls, hole, canvas)
     style, covered = random_style(rng, dark_field), not dark_field and rng.random() < 0.15
     if covered:  # thick dark lines under precipitates

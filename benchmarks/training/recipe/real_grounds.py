@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 import numpy as np
 from scipy import ndimage as ndi
 
 from benchmarks.training.recipe.canvas import Canvas
-from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.scene import BOUNDARY
-
-ENDINGS = (".png", ".tif", ".tiff", ".jpg")
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,33 +44,6 @@ def without_lines(picture: np.ndarray, line: np.ndarray) -> np.ndarray:
         other = np.roll(grain, tuple(rng.integers(-60, 61, 2)), (0, 1))
         out = np.where(missing, smooth + other, out)
     return np.where(np.isnan(out), smooth, out).astype(np.float32)
-
-
-def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
-    """The pictures of a folder without the lines that the shipped detector finds, cached."""
-    from skimage import io
-
-    from hyperspy_stereo.lines.detection.detector_weights import PLAIN
-    from hyperspy_stereo.lines.detection.neural_detector import unet_probability
-
-    paths = sorted(p for p in Path(folder).iterdir() if p.suffix.lower() in ENDINGS)
-    if not paths:
-        raise ValueError(f"{folder} contains no images: give a folder of {', '.join(ENDINGS)}.")
-    Path(cache).mkdir(parents=True, exist_ok=True)
-    grounds = []
-    for path in paths:
-        file = Path(cache) / f"{path.stem}.npz"
-        if not file.exists():
-            picture = io.imread(path, as_gray=True).astype(np.float32)
-            line, boundary = unet_probability(picture, PLAIN)
-            dark, bright = np.percentile(picture, (0.5, 99.5))
-            share = 0.02 + 0.9 * np.clip((picture - dark) / max(bright - dark, 1e-9), 0, 1.1)
-            emptied_picture = without_lines(share, line > 0.1)
-            with replacing(file) as temporary:
-                np.savez(temporary, picture=emptied_picture, boundary=boundary > 0.5)
-        with np.load(file) as arrays:
-            grounds.append(Ground(**arrays))
-    return grounds
 
 
 def paint_picture(canvas: Canvas, grounds: Sequence[Ground]) -> None:

@@ -16,8 +16,6 @@ from tqdm import tqdm
 
 from benchmarks.training.recipe.painted import painted_scene
 from benchmarks.training.recipe.physical import physical_scene
-from benchmarks.training.recipe.real_grounds import Ground, emptied
-from benchmarks.training.recipe.strained import strained_scene
 from benchmarks.training.seeds import training_seed
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.training.recipe.scene import Scene
@@ -27,15 +25,13 @@ SHARD_SCENES = 16  #: scenes in a shard
 TYPES = {"clean": np.float16, "label": np.uint8, "disparity": np.float16, "line_index": np.int16}
 
 
-def renderer_of(name: str, grounds: Sequence[Ground] = ()) -> Callable[[int, int], Scene]:
+def renderer_of(name: str) -> Callable[[int, int], Scene]:
     """The function that draws a scene from a seed, by the renderer's name."""
     if name == "physical":
         return physical_scene
     if name == "painted":
-        return partial(painted_scene, grounds=grounds)
-    if name == "strained":
-        return strained_scene
-    raise ValueError(f"renderer is {name!r}: choose 'physical' or 'painted', or 'strained'.")
+        return painted_scene
+    raise ValueError(f"renderer is {name!r}: choose 'physical' or 'painted'.")
 
 
 def write_shard(shard: Path, scenes: Sequence[Scene]) -> None:
@@ -48,13 +44,12 @@ def write_shard(shard: Path, scenes: Sequence[Scene]) -> None:
     write_file(shard / "info.json", json.dumps([scene.info for scene in scenes]))
 
 
-def render_shard(folder: Path, renderer: str, first: int, side: int, grounds: str | None) -> None:
+def render_shard(folder: Path, renderer: str, first: int, side: int) -> None:
     """Draw scenes and write them as one shard; a shard that is complete is left as it is."""
     numba.set_num_threads(1)
     shard = Path(folder) / f"shard_{first:07d}"
     if not (shard / "info.json").exists():
-        real = emptied(grounds, Path(folder) / "grounds") if grounds else ()
-        draw = renderer_of(renderer, real)
+        draw = renderer_of(renderer)
         seeds = range(first, first + SHARD_SCENES)
         write_shard(shard, [draw(training_seed(seed), side) for seed in seeds])
 
@@ -67,7 +62,6 @@ def write_shards(
     side: int = 384,
     workers: int = 2,
     show_progressbar: bool = True,
-    grounds: str | None = None,
 ) -> ShardStore:
     """Draw training scenes into a store, or continue where drawing stopped.
 
@@ -75,8 +69,8 @@ def write_shards(
     ----------
     folder : str or Path
         Folder of the store.
-    renderer : {"physical", "painted", "strained"}
-        What draws the scenes. "strained" paints pile-ups and what resembles dislocations.
+    renderer : {"physical", "painted"}
+        What draws the scenes.
     first, count : int
         Seeds ``first`` to ``first + count - 1``; `count` is rounded up to whole shards.
     side : int
@@ -85,29 +79,19 @@ def write_shards(
         Processes.
     show_progressbar : bool
         Show how many shards are done.
-    grounds : str, optional
-        Folder of real pictures. The lines that the shipped detector finds are taken out of them,
-        and the "painted" renderer paints its own on what is left.
 
     Raises
     ------
     ValueError
-        If a seed is not one to train on, there is nothing to draw, or the renderer takes no
-        pictures.
+        If a seed is not one to train on, or there is nothing to draw.
     """
     if count < 1:
         raise ValueError(f"count is {count}: give the number of scenes to draw, 1 or more.")
     starts = range(first, first + count, SHARD_SCENES)
     training_seed(first)
     training_seed(starts[-1] + SHARD_SCENES - 1)
-    if grounds and renderer != "painted":
-        raise ValueError(
-            f"the {renderer!r} renderer takes no images: use 'painted', or leave grounds out."
-        )
     Path(folder).mkdir(parents=True, exist_ok=True)  # fails before minutes of drawing, not after
-    if grounds:
-        emptied(grounds, Path(folder) / "grounds")  # once, not in each process
-    work = partial(render_shard, Path(folder), renderer, side=side, grounds=grounds)
+    work = partial(render_shard, Path(folder), renderer, side=side)
     with ProcessPoolExecutor(workers, mp_context=get_context("spawn")) as pool:
         done = pool.map(work, starts) if workers > 1 else map(work, starts)
         for _ in tqdm(done, total=len(starts), unit="shard", disable=not show_progressbar):

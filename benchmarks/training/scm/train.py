@@ -20,7 +20,7 @@ from benchmarks.training.recipe.augment import pair_sample
 from benchmarks.training.recipe.shards import ScenePool, SeedRanges, ShardStore
 from benchmarks.training.seeds import training_seed
 from benchmarks.training.stored_configs import load_config
-from hyperspy_stereo.lines.detection.neural_detector import normalised
+from hyperspy_stereo.lines.detection.network import normalised
 from hyperspy_stereo.lines.matching.scm.network import SCMNet, moments
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 
@@ -101,7 +101,7 @@ class SCMConfig:
 
 
 def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
-    """Train the published stereo network; arguments and errors as in `detector.train.run`.
+    """Train the published stereo network; arguments and errors as in `matcher.train.run`.
 
     The configuration "scm_full" is the published size, "scm" a reduced one that two processor cores
     can train. Scenes that it names must have been rendered, and be ones to train on.

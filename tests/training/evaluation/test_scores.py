@@ -3,7 +3,6 @@ import pytest
 
 from benchmarks.training.evaluation.scores import (
     line_scores,
-    mask_scores,
     matchable,
     matching_scores,
     point_errors,
@@ -137,17 +136,6 @@ def test_wrong_arrays():
         line_scores(np.zeros((4, 4)), np.zeros((4, 5), np.uint8))
     with pytest.raises(ValueError, match="bits"):
         line_scores(np.zeros((4, 4)), np.zeros((4, 4)))
-    with pytest.raises(ValueError, match="shapes"):
-        mask_scores(np.zeros((4, 4)), np.zeros((4, 5)))
-
-
-def test_masks_of_different_thickness():
-    truth = bar(40) > 0
-    wide = np.zeros((SIDE, SIDE), bool)
-    wide[8:88, 36:45] = True  # 2 of 9 columns lie 3 px beyond the drawn ones
-    scores = mask_scores(wide, truth)
-    assert scores["precision"] == pytest.approx(7 / 9)
-    assert scores["recall"] == 1
 
 
 @pytest.mark.parametrize("third", [1 / 3, -1 / 3])

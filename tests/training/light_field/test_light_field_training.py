@@ -8,10 +8,11 @@ import pytest
 import torch
 
 from benchmarks.training.commands import main
+from benchmarks.training.kernels import on_device
 from benchmarks.training.light_field import crops, features
 from benchmarks.training.light_field.conditions import random_conditions
 from benchmarks.training.light_field.grains import beam_images, tabulate_grain
-from benchmarks.training.light_field.kernels import MARGIN, on_device
+from benchmarks.training.light_field.kernels import MARGIN
 from benchmarks.training.light_field.losses import _kind_loss
 from benchmarks.training.light_field.rendering import render
 from benchmarks.training.light_field.scenes import N_VIEWS, random_scene

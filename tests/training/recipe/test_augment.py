@@ -3,10 +3,9 @@ from functools import cache
 
 import numpy as np
 import pytest
-from skimage.morphology import skeletonize
 
-from benchmarks.training.recipe import augment, noise
-from benchmarks.training.recipe.augment import detector_sample, drowned, pair_sample
+from benchmarks.training.recipe import noise
+from benchmarks.training.recipe.augment import drowned, pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
 
 SIDE = 160
@@ -43,79 +42,11 @@ def quiet(monkeypatch):
     steady = {"dose": 1e7, "row_gain": 0.0, "row_jitter": 0.0}
     monkeypatch.setattr(noise, "random_recording", lambda *arguments: steady)
     monkeypatch.setattr(noise, "uneven", lambda shape, rng: np.zeros(shape, np.float32))
-    monkeypatch.setattr(augment, "_blank_margin", lambda *arrays: None)
 
 
 def test_a_scene_that_is_too_small_is_refused():
     with pytest.raises(ValueError, match="too large for a scene of 160 x 160"):
         pair_sample(inclined_lines(), np.random.default_rng(0), 256, 256)
-
-
-def test_detector_samples_are_well_formed_and_repeat():
-    scene = inclined_lines(boundary=True)
-    for seed in range(6):
-        image, line, boundary, weight = detector_sample(scene, np.random.default_rng(seed), 96)
-        again = detector_sample(scene, np.random.default_rng(seed), 96)
-        assert image.shape == line.shape == boundary.shape == weight.shape == (96, 96)
-        assert image.dtype == weight.dtype == np.float32
-        assert line.dtype == boundary.dtype == np.uint8
-        assert np.isfinite(image).all() and image.std() > 0
-        assert all(
-            np.array_equal(a, b)
-            for a, b in zip((image, line, boundary, weight), again, strict=True)
-        )
-
-
-def test_lines_stay_where_their_label_is(monkeypatch):
-    quiet(monkeypatch)
-    scene, seen = inclined_lines(), 0
-    for seed in range(12):
-        image, line, _, _ = detector_sample(scene, np.random.default_rng(seed), 128)
-        if line.sum() < 100:
-            continue
-        seen += 1
-        background = np.median(image)
-        on, off = image[line > 0].mean(), image[line == 0].mean()
-        assert on < 0.75 * background
-        assert off > 0.9 * background
-    assert seen > 8
-
-
-def test_labels_stay_three_pixels_wide_at_any_scale():
-    column = np.abs(np.arange(SIDE) - 80.3) <= 1.5
-    label = np.zeros((2, SIDE, SIDE), np.uint8)
-    label[:, :, column] = LINE
-    empty = np.full((2, SIDE, SIDE), np.nan, np.float32)
-    scene = Scene(np.full(label.shape, 0.5, np.float32), label, empty, label.astype(np.int16))
-    widths = []
-    for seed in range(40):
-        _, line, *_ = detector_sample(scene, np.random.default_rng(seed), 48)
-        if line.sum() > 100:
-            centre = skeletonize(line)
-            diagonal = np.ptp(np.argwhere(centre), axis=0)
-            widths.append(line.sum() / np.hypot(*diagonal))
-    assert len(widths) > 20
-    assert min(widths) >= 2.4 and max(widths) <= 4
-
-
-def test_nothing_is_trained_where_the_scene_ignores_or_classes_overlap():
-    scene = inclined_lines(boundary=True)
-    for seed in range(10):
-        _, line, boundary, weight = detector_sample(scene, np.random.default_rng(seed), 96)
-        assert (weight[(line > 0) & (boundary > 0)] == 0).all()
-        assert weight.mean() > 0.6
-    ignored = replace(scene, label=scene.label | IGNORE)
-    _, _, _, weight = detector_sample(ignored, np.random.default_rng(0), 96)
-    assert not weight.any()
-
-
-def test_most_samples_hold_a_line():
-    scene = inclined_lines()
-    empty = scene.label.copy()
-    empty[:, 30:] = 0
-    scene = replace(scene, label=empty)
-    lines = [detector_sample(scene, np.random.default_rng(s), 32)[1].any() for s in range(40)]
-    assert np.mean(lines) > 0.6
 
 
 def line_centres(image, row):

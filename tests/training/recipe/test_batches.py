@@ -1,7 +1,6 @@
 import numpy as np
 import pytest
 
-from benchmarks.training.detector.train import detector_batch
 from benchmarks.training.recipe.shards import ScenePool
 from hyperspy_stereo.training.recipe.scene import LINE, Scene
 
@@ -31,20 +30,6 @@ def test_shares_are_kept():
     rng = np.random.default_rng(0)
     bright = [POOL.draw(rng).info["level"] == 0.8 for _ in range(400)]
     assert 0.68 < np.mean(bright) < 0.82
-
-
-def test_batches_have_their_shapes_and_types():
-    batch = detector_batch(0, POOL, seed=1, batch=3, size=48)
-    assert batch["image"].shape == (3, 2, 48, 48)
-    assert batch["image"].dtype == batch["weight"].dtype == np.float32
-    assert batch["line"].shape == batch["weight"].shape == (3, 48, 48)
-    assert np.abs(batch["image"]).max() <= 5
-
-
-def test_a_step_has_always_the_same_batch():
-    one, again, other = (detector_batch(step, POOL, 7, 2, 32) for step in (3, 3, 4))
-    assert all(np.array_equal(one[k], again[k]) for k in one)
-    assert not np.array_equal(one["image"], other["image"])
 
 
 def test_the_last_scenes_are_for_validation_only():

@@ -5,7 +5,6 @@ import numpy as np
 import pytest
 from skimage import io
 
-from benchmarks.training.recipe.augment import detector_sample
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE
 
@@ -108,8 +107,6 @@ def test_masks_are_redrawn_with_their_disparity():
     assert np.nanmax(scene.disparity) == np.nanmin(scene.disparity) == 3.0
     assert (scene.label[1] == IGNORE).all()
     assert scene.info["angle"] == 4
-    for seed in range(4):
-        assert detector_sample(scene, np.random.default_rng(seed), 48)[3].any()
 
 
 def test_boundary_and_ignore_may_be_of_one_view_or_both():

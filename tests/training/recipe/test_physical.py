@@ -11,7 +11,6 @@ from benchmarks.training.recipe.physical import physical_scene
 from benchmarks.training.recipe.shards import ShardStore, write_shards
 from benchmarks.training.seeds import (
     CALIBRATION,
-    CRUDE,
     FROZEN,
     PAINTED,
     TRAIN,
@@ -74,7 +73,7 @@ def written(folder, monkeypatch, first=1_000_000, count=4):
     monkeypatch.setattr(shards, "renderer_of", lambda *_: plain)
     monkeypatch.setattr(shards, "SHARD_SCENES", 2)
     for start in range(first, first + count, 2):
-        shards.render_shard(folder, "physical", start, 32, None)
+        shards.render_shard(folder, "physical", start, 32)
     return ShardStore(folder)
 
 
@@ -94,17 +93,17 @@ def test_scenes_come_back_from_their_shards(tmp_path, monkeypatch):
 def test_a_whole_shard_is_not_drawn_again(tmp_path, monkeypatch):
     written(tmp_path, monkeypatch)
     monkeypatch.setattr(shards, "renderer_of", lambda *_: pytest.fail("drawn again"))
-    shards.render_shard(tmp_path, "physical", 1_000_000, 32, None)
+    shards.render_shard(tmp_path, "physical", 1_000_000, 32)
     assert len(ShardStore(tmp_path)) == 4
 
 
 def test_seeds_of_tests_cannot_be_trained_on(tmp_path):
-    for seeds in (VALID, CALIBRATION, FROZEN, CRUDE):
+    for seeds in (VALID, CALIBRATION, FROZEN):
         with pytest.raises(ValueError, match="not one to train on"):
             training_seed(seeds.start)
         with pytest.raises(ValueError, match="not one to train on"):
             write_shards(tmp_path, "physical", seeds.start, 1, show_progressbar=False)
-    ranges = (TRAIN, VALID, CALIBRATION, FROZEN, CRUDE, PAINTED)
+    ranges = (TRAIN, VALID, CALIBRATION, FROZEN, PAINTED)
     marks = sorted((r.start, r.stop) for r in ranges)
     assert all(a[1] <= b[0] for a, b in pairwise(marks))
 

@@ -3,10 +3,7 @@
 import numpy as np
 import pytest
 
-from benchmarks.training.detector.config import DataSettings
-from benchmarks.training.detector.train import batches_of, inventory
 from benchmarks.training.recipe.canvas import Canvas
-from benchmarks.training.recipe.shards import write_shard
 from benchmarks.training.recipe.strained import LOOK_ALIKES, strained_scene
 from hyperspy_stereo.training.recipe.scene import LINE
 
@@ -23,14 +20,3 @@ def test_a_look_alike_shows_and_is_no_line(paint):
 def test_a_pile_up_has_many_lines():
     scenes = [strained_scene(5_500_000 + n, 128, subject="pile-up") for n in range(5)]
     assert np.median([len(np.unique(scene.line_index)) for scene in scenes]) > 6
-
-
-def test_dimmed_crops_have_less_contrast(tmp_path):
-    write_shard(tmp_path / "new" / "shard_0", [strained_scene(5_500_000, 96)])
-
-    def contrast(dimmed):
-        data = DataSettings({"new": 1}, batch=4, size=64, dimmed=dimmed)
-        images = batches_of(tmp_path, data, 0, inventory(tmp_path, data))(0)["image"]
-        return images[:, 1].std(axis=(1, 2))
-
-    assert (contrast(1.0) < contrast(0.0)).all()

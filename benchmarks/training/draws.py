@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import math
 
+import numpy as np
 import torch
 from torch import Tensor
 
-from benchmarks.training.light_field.kernels import device, empty
+from benchmarks.training.kernels import device, empty
+
+
+def seed_torch(*numbers: int) -> None:
+    """Seed the generator with several numbers, such as a purpose and a step."""
+    torch.manual_seed(int(np.random.SeedSequence(numbers).generate_state(1)[0]))
 
 
 def uniform(low: float, high: float, *shape: int) -> Tensor:
