@@ -38,7 +38,7 @@ def test_the_record_survives_changes_and_saving(lines, suffix, tmp_path):
     stereo = metadata.Stereo
     assert stereo.sources == ["a<1>.tif", "b.tif"] and stereo.version == hyperspy_stereo.__version__
     assert stereo.Reconstruction.min_confidence == 0.6
-    assert stereo.Detection.weights.name == "detector-lines-3"
+    assert stereo.Detection.weights.name == "detector-lines-4"
     assert any("without its unit" in message for message in stereo.warnings)  # though it was hidden
     assert [edit[:4] for edit in stereo.edits] == ["keep", "resc"]
     assert metadata.Sample.name == "foil 7, =as received"

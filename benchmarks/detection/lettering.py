@@ -17,7 +17,7 @@ from benchmarks.detection.lettered_scenes import letter_specimen, paint_specimen
 from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo.lines.detection.area.lettering import find_lettering
 from hyperspy_stereo.lines.detection.detector import load_detector
-from hyperspy_stereo.lines.detection.polarity import find_polarity
+from hyperspy_stereo.lines.detection.passes import Passes
 
 FIRST_FIGURE_SEED, FIRST_FOIL_SEED = 5_920_000, 2_560_000
 TOLERANCE_PX = 5  # around a drawing
@@ -40,7 +40,9 @@ def score_lettering(n_scenes: int) -> str:
 def score_polarity(n_scenes: int) -> str:
     """Return how often dark lines are taken for bright ones, and how often without a warning."""
     seeds = range(FIRST_FOIL_SEED, FIRST_FOIL_SEED + n_scenes)
-    polarities = [find_polarity(strained_scene(seed).clean[0], load_detector()) for seed in seeds]
+    network = load_detector().network
+    images = (strained_scene(seed).clean[0] for seed in seeds)
+    polarities = [Passes(each, np.isfinite(each), network).find_polarity() for each in images]
     wrong = [each for each in polarities if not each.is_dark]
     n_silent = sum(not each.is_doubtful for each in wrong)
     return (

@@ -104,7 +104,11 @@ def main() -> None:
     reference = json.loads((options.folder / "reference.json").read_text(encoding="utf-8"))
     cases = [*((frames, HOLDER_AXIS_DEG) for frames in ORDERS), (ORDERS[1], None)]
     for number, (frames, axis) in enumerate(cases):
-        network = reconstruct(options.folder, reference, frames, axis)
+        try:
+            network = reconstruct(options.folder, reference, frames, axis)
+        except ValueError as refusal:
+            print(f"frames {''.join(map(str, frames))}, axis {axis}: refused. {refusal}")
+            continue
         print_comparison(network, reference, frames)
         if options.out:
             network.save(options.out / f"case_{number}.npz")

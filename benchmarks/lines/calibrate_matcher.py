@@ -22,7 +22,7 @@ from benchmarks.training.recipe.kept import kept_scene
 from benchmarks.training.recipe.shards import renderer_of
 from benchmarks.training.seeds import CALIBRATION
 from hyperspy_stereo.files.writing import check_writable, write_file
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
+from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.matches import MatchSettings
 from hyperspy_stereo.lines.matching import confidence
@@ -124,8 +124,8 @@ def _masks(
         return np.stack([erase_pieces(m, 0.2, seed + view) for view, m in enumerate(lines)]), None
     if turn % 8 == 7:
         return np.stack([rough_mask(m, seed + view) for view, m in enumerate(lines)]), None
-    found = np.stack([unet_probability(image, PLAIN)[0] for image in images])
-    strict, permissive = thresholds(detector_info(PLAIN)[1])
+    found = np.stack([unet_probability(image)[0] for image in images])
+    strict, permissive = thresholds(detector_info()[1])
     return found > strict, found > permissive
 
 

@@ -165,7 +165,6 @@ EDITS = FileKind("corrections", _with_marks('"format": "hyperspy_stereo edits"')
 DISTRIBUTION = FileKind("a saved g(r)", _with_marks("potential,counts,expected", "correction"))
 SCORE_WEIGHTS = FileKind("weights of a score", _with_marks('"families"', '"weights"'))
 TRAINING_CONFIG = FileKind("the configuration of a training", _is_configuration)
-TRAINING_SCENES = FileKind("the list of a training's scenes", _with_marks('"renderer"', '"seeds"'))
 _is_report = _with_marks("</style></head>\n<body><h1>", '<p class="note">From ')
 REPORT = FileKind("a report", _is_report)
 _has_scene = _with_marks("this page are part of hyperspy_stereo")  # so has a report, in a frame

@@ -91,13 +91,16 @@ def through_lines(
         return result  # not enough for any chord; the rest takes time
     angles = np.deg2rad(np.arange(-90, 90, LIMITS.step))
     counts, angles, distances = hough_line(centre, angles)
+    min_count = 0.5 * LIMITS.shortest * shorter
+    if counts.max() <= min_count:
+        return result
     _, tilts, offsets = hough_line_peaks(
         counts,
         angles,
         distances,
         min_distance=3,
         min_angle=6,
-        threshold=0.5 * LIMITS.shortest * shorter,
+        threshold=min_count,
         num_peaks=LIMITS.most,
     )
     rows, columns = np.nonzero(centre)

@@ -20,18 +20,6 @@ def without_ground(image: np.ndarray) -> np.ndarray:
     return image - background
 
 
-def levelled(image: np.ndarray) -> np.ndarray:
-    """Subtract the background where it dominates the detail; leave an even image unchanged."""
-    detail = without_ground(image)
-    step = max(1, min(image.shape) // 128)  # enough samples for percentiles
-    background, rest = (
-        np.ptp(np.percentile(part[::step, ::step], (2, 98))) for part in (image - detail, detail)
-    )
-    # None of it is removed at 1.5 times the range of the detail (noise included), all at 2 times.
-    share = np.clip((background - 1.5 * rest) / max(0.5 * rest, 1e-30), 0, 1)
-    return image if share == 0 else image - np.float32(share) * (image - detail)
-
-
 def flattened(
     image: NDArray, tile: int, factor: int = 1, steps: bool = True
 ) -> NDArray[np.float32]:

@@ -78,8 +78,10 @@ def dead_area(image: np.ndarray) -> np.ndarray:
     dead = np.zeros(image.shape, bool)
     for value in (image.min(), image.max()):
         flat = image == value
+        if not (flat[[0, -1]].any() or flat[:, [0, -1]].any()):
+            continue  # in most views, neither value reaches the rim
         if np.count_nonzero(flat) < 2:
-            continue  # a pixel is no area, and most views have only one of each
+            continue  # a pixel is no area
         flat = np.pad(flat, thick, mode="edge")
         near = ndi.maximum_filter(opened(flat, thick + 2), thick)
         labels = label((opened(flat, 3) & near)[thick:-thick, thick:-thick])

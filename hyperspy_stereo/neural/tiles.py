@@ -92,6 +92,20 @@ def _fade(start: int, stop: int, size: int, overlap: int) -> np.ndarray:
     return np.maximum(fade, 1e-9)  # never zero, however the starts were rounded
 
 
+def fold_cells(maps: np.ndarray, side: int) -> np.ndarray:
+    """Return maps (n, H, W) on a grid of square cells, with the pixels of each as channels."""
+    n_maps, height, width = maps.shape
+    cells = maps.reshape(n_maps, height // side, side, width // side, side)
+    return cells.transpose(0, 2, 4, 1, 3).reshape(-1, height // side, width // side)
+
+
+def unfold_cells(cells: np.ndarray, side: int) -> np.ndarray:
+    """Undo `fold_cells`."""
+    _, n_rows, n_columns = cells.shape
+    maps = cells.reshape(-1, side, side, n_rows, n_columns).transpose(0, 3, 1, 4, 2)
+    return maps.reshape(-1, n_rows * side, n_columns * side)
+
+
 def binned(image: np.ndarray, factor: int, crop: bool = False) -> np.ndarray:
     """Means of `factor` x `factor` px; an incomplete last cell is padded, or dropped by `crop`."""
     if factor == 1:

@@ -14,7 +14,6 @@ from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.geometry.lengths import Length, as_length
-from hyperspy_stereo.lines.detection.detector import check_artefacts
 from hyperspy_stereo.lines.record.signs import withhold_doubted_signs
 from hyperspy_stereo.lines.record.void_depths import widen_void_depths
 from hyperspy_stereo.runtime.doubt_records import set_doubts
@@ -80,7 +79,6 @@ def reconstruct_series(
     points: Mapping[int | str, ArrayLike] | str | os.PathLike | None = None,
     lines_without_depth: bool = False,
     keep_look_alikes: bool = False,
-    artefacts: str | os.PathLike | None = None,
     foil_thickness: Length | Sequence[Length] | None = None,
     min_probability: float | None = None,
     show_progressbar: bool | None = None,
@@ -184,9 +182,6 @@ def reconstruct_series(
     keep_look_alikes : bool
         Whether lines stay in the network although they look like curtains, fringes, particles or
         seams of the camera. By default these artefacts are excluded.
-    artefacts : path, optional
-        A folder with the model ``facebook/dinov2-small``, by which the detector tells artefacts
-        from dislocations in micrographs. By default, or for "dinov2", it is downloaded once.
     foil_thickness : length or (length, length), optional
         A measured thickness along the first beam in nm, and maybe its error. The registration
         starts from it, the fit of the contrast sets the surfaces of the foil by it, and the density
@@ -238,7 +233,6 @@ def reconstruct_series(
     """
     if crystal is None:
         raise TypeError('The crystal is missing: give its name or its .cif file, as crystal="Ni".')
-    check_artefacts(artefacts, device)
     options = Options(
         roi=roi,
         refine=refine,

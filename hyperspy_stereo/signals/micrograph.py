@@ -134,7 +134,6 @@ class Micrograph(SafeSaving, Signal2D):
         augment: bool = False,
         second_look: bool = True,
         straight_boundaries: bool = True,
-        artefacts: str | os.PathLike | None = None,
         device: str | None = None,
         sensitivity: float = 1.0,
         sigmas: Sequence[float] | None = None,
@@ -165,12 +164,9 @@ class Micrograph(SafeSaving, Signal2D):
         augment : bool
             True makes more passes of "unet", which is slower and a little better.
         second_look : bool
-            False saves a pass of "unet": over a reduced copy of the image, or without DINOv2 over
-            enlarged fringes, which may be a bundle of lines.
+            False saves the pass of "unet" over a reduced copy, which supports diffuse lines.
         straight_boundaries : bool
             False counts lines that run straight from edge to edge, as misfit dislocations do.
-        artefacts : str or path, optional
-            Folder with the model ``facebook/dinov2-small``, which is otherwise downloaded once.
         device : str, optional
             Where PyTorch computes, such as "cuda". By default the processor.
         sensitivity : float

@@ -455,7 +455,6 @@ class StereoPair(ViewStack):
         augment: bool = False,
         second_look: bool = True,
         straight_boundaries: bool = True,
-        artefacts: str | os.PathLike | None = None,
         device: str | None = None,
         sensitivity: float = 1.0,
         sigmas: Sequence[float] | None = None,
@@ -470,9 +469,7 @@ class StereoPair(ViewStack):
             automatic scale and threshold; needs no weights. "auto": views of one exposure are read
             all at once where that is more accurate (see the notes), and others by "unet".
         weights : str or path, optional
-            The name of shipped weights or a ``.safetensors`` file of your own. By default,
-            micrographs are read by "detector-lines-3", which asks DINOv2, and views of one
-            exposure by "detector-lines-2", which needs no download.
+            The name of shipped weights or a ``.safetensors`` file of your own.
         show_progressbar : bool, optional
             Whether to show a bar after two seconds. By default HyperSpy's preference.
         pixel_size : length, optional
@@ -490,12 +487,9 @@ class StereoPair(ViewStack):
         augment : bool
             True makes more passes of "unet", which is slower and a little better.
         second_look : bool
-            False saves a pass of "unet": over a reduced copy of the image, or without DINOv2 over
-            enlarged fringes, which may be a bundle of lines.
+            False saves the pass of "unet" over a reduced copy, which supports diffuse lines.
         straight_boundaries : bool
             False counts lines that run straight from edge to edge, as misfit dislocations do.
-        artefacts : str or path, optional
-            Folder with the model ``facebook/dinov2-small``, which is otherwise downloaded once.
         device : str, optional
             Where PyTorch computes, such as "cuda". By default the processor.
         sensitivity : float

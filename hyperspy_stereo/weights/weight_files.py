@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 
 #: Version of the pair of files, ``<name>.safetensors`` and ``<name>.json``. In version 2 they
-#: contain an adapted network too, in version 3 their network needs a pretrained encoder, and in
-#: version 4 so does the adapted one. Weights get the lowest version that describes them, which
-#: more releases read.
-FORMAT = 4
-ADAPTED, ENCODER = "adapted", "encoder"  # the entries of the JSON that describe these two
+#: contain an adapted network too, in version 3 their network needs a pretrained encoder, in
+#: version 4 so does the adapted one, and in version 5 they name their kind of network. Weights get
+#: the lowest version that describes them, which more releases read.
+FORMAT = 5
+ADAPTED, ENCODER, NETWORK = "adapted", "encoder", "network"  # their entries in the JSON
 SUFFIX = ".safetensors"
 FOLDER = Path(__file__).parent
 NEEDED = {"name": str, "version": str, "kind": str, "architecture": dict}
@@ -36,14 +36,11 @@ CONVERT = (
 )
 
 
-def has_context(state: Mapping[str, Any], prefix: str = "") -> bool:
-    """Return whether the tensors whose names begin with `prefix` read a pretrained encoder."""
-    return any(name.startswith(f"{prefix}context.") for name in state)
-
-
 def _choose_format(state: Mapping[str, Any], info: Mapping[str, Any]) -> int:
+    if NETWORK in info:
+        return 5
     if ENCODER in info:
-        return 4 if has_context(state, f"{ADAPTED}.") else 3
+        return 4 if f"{ADAPTED}.inject.weight" in state else 3
     return 2 if ADAPTED in info else 1
 
 
@@ -199,9 +196,9 @@ def load_weights(
 
     Examples
     --------
-    >>> state, info = load_weights("detector-lines-2", "detector")
+    >>> state, info = load_weights("detector-lines-4", "detector")
     >>> info["version"]
-    '2'
+    '4'
     """
     from safetensors import SafetensorError
     from safetensors.torch import load
@@ -305,6 +302,21 @@ def restore(network: torch.nn.Module, state: Mapping[str, torch.Tensor], name: s
             "state its arguments as architecture when they are saved."
         )
     network.load_state_dict(dict(state))
+
+
+def build_network[Module: torch.nn.Module](
+    kind: type[Module], state: Mapping[str, torch.Tensor], info: Mapping[str, Any]
+) -> Module:
+    """Return a network of the architecture that `info` gives, with the weights of a `state`."""
+    try:
+        network = kind(**info["architecture"])
+    except TypeError as error:
+        raise ValueError(
+            f"{info['name']}.json gives the architecture {info['architecture']}, which is none of "
+            f"{kind.__name__} ({error}): save the weights with network.architecture."
+        ) from error
+    restore(network, state, info["name"])
+    return network
 
 
 def file_of(weights: str | os.PathLike, kind: str) -> Path:

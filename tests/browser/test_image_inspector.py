@@ -52,10 +52,12 @@ print(json.dumps([grey, n_junctions, editor.lines.contrast_table().burgers.iloc[
 """
 WITH_A_SEAM = """
 from hyperspy_stereo import reconstruct_series
+from hyperspy_stereo.lines.series.findings import list_set_aside
 from tests.series.drawn_figure import G, draw_seamed_panels
 images = draw_seamed_panels()
 network = reconstruct_series(images, "Fe", g=G, mode="BF-TEM", show_progressbar=False)
-editor = network.inspect(images)
+longest = max(list_set_aside(network), key=lambda finding: len(finding.points))
+editor = network.inspect(images).show_scan(longest.image)
 editor
 """
 # The middle of the longest line that is set aside, as fractions of the canvas.

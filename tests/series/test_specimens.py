@@ -2,6 +2,7 @@
 
 import copy
 import warnings
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -12,9 +13,10 @@ from benchmarks.scans.image_ground import save_area
 from benchmarks.specimens.ground import IRON, STEEL, simulate_specimen
 from benchmarks.specimens.scores import Comparison
 from hyperspy_stereo import load, reconstruct_series
-from hyperspy_stereo.lines.series.findings import Kind, line_roles, list_set_aside
+from hyperspy_stereo.lines.series.findings import Finding, Kind, line_roles, list_set_aside
 from hyperspy_stereo.lines.series.metadata import SeriesMetadata
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+from hyperspy_stereo.series.by_hand.restoring import set_aside
 from hyperspy_stereo.series.micrographs import fitting
 from hyperspy_stereo.series.micrographs.found_length import note_found_length
 from tests.series.drawn_figure import G, draw_seamed_panels
@@ -68,7 +70,6 @@ def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
     is_partial = (network.contrast_table()["kind"] == "partial").to_numpy()
     assert is_partial.any()
     assert np.isnan(network.burgers[is_partial[network.line_index]]).all()
-    assert Kind.FAULT_FRINGE in {each.kind for each in list_set_aside(network)}
 
 
 @pytest.mark.parametrize("suffix", [".npz", ".vtp"])
@@ -87,6 +88,7 @@ def test_loops_and_faults_are_saved(specimen, suffix, request, tmp_path):
 
 def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
     network, images, _ = faulted
+    network = set_aside(network, np.arange(network.n_lines) == 0)
     inspector = network.inspect(images)
     _, trace = inspector._restorable[0]
     inspector.restore(trace.points[len(trace.points) // 2, :2])
@@ -99,7 +101,9 @@ def test_a_line_is_brought_back_and_set_aside_again_by_undo(faulted):
 
 @pytest.mark.long
 def test_the_report_names_what_was_set_aside(faulted, tmp_path):
-    network, _, _ = faulted
+    network = copy.deepcopy(faulted[0])
+    fringe = Finding(network.points_in_scan[network.line_index == 0], Kind.FAULT_FRINGE, 1.0)
+    network.series = replace(network.series, _findings=(*network.series._findings, fringe))
     network.report(tmp_path / "report.html")
     assert "bands of fringes" in (tmp_path / "report.html").read_text("utf-8")
 

@@ -126,7 +126,7 @@ def test_chosen_lines_keep_their_numbers_in_tables_and_figures(network, tmp_path
 def test_a_line_that_is_drawn_in_any_image_is_judged_in_all(network, tmp_path):
     images = as_signals(draw_panels())
     table = network.contrast_table()
-    line = table.line[table.burgers == "±[010]"].iloc[0]
+    line = table.line[table.burgers == "±[010]"].iloc[-1]
     path = network.series.positions[network.line_index == line, 3]
     middle = path[len(path) // 2]
     editor = network.inspect(images, tmp_path / "edits.json").show_scan(3)

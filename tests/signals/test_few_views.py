@@ -111,7 +111,7 @@ def test_a_choice_of_layout_method_or_option_is_followed(scan, maps):
     pair = scan.virtual_stereo()
     assert what_was_read(chain(scan.virtual_stereo("pair"))) == "segments"
     assert what_was_read(chain(scan.virtual_stereo(shape="circle"))) == "segments"
-    for options in ({"method": "unet"}, {"scales": 1}, {"weights": "detector-lines-2"}):
+    for options in ({"method": "unet"}, {"scales": 1}, {"weights": "detector-lines-4"}):
         assert pair.detect_dislocations(**options).metadata.Stereo.Detection.method == "unet"
     matched = maps.reconstruct(disparity_range=(0, 12))
     assert what_was_read(matched) == "matched" and matched.n_lines > 0

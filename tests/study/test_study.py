@@ -13,7 +13,6 @@ from roifile import roiread, roiwrite
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.lines.projected.pooling import Mean
-from hyperspy_stereo.neural import dinov2
 from hyperspy_stereo.series.study.images import Measurer
 from hyperspy_stereo.series.study.notes import list_entries
 from hyperspy_stereo.series.study.statistics import estimate_factor
@@ -125,27 +124,6 @@ def test_a_cache_that_cannot_be_written_costs_no_density(measure, notes, tmp_pat
     study = measure(notes, cache=tmp_path / "file/cache")
     assert study.images().density.equals(measure(notes).images().density)
     assert study["a0.hspy"].picture is not None
-
-
-def test_the_cache_knows_whether_the_model_was_switched_off(measure, notes, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setenv(dinov2.VARIABLE, dinov2.NO_MODEL)
-        assert "detector-lines-2" in measure(notes[:1], detection={}).methods
-    assert "detector-lines-3" in measure(notes[:1], detection={}).methods
-
-
-def test_a_model_that_is_missing_is_asked_for_once(measure, notes, tmp_path, monkeypatch):
-    attempts = []
-
-    def fail(folder):
-        attempts.append(folder)
-        raise dinov2.MissingModelError("There is no model.")
-
-    monkeypatch.setattr(dinov2, "_encoders", {})
-    monkeypatch.setattr(dinov2, "_find_file", fail)
-    with pytest.warns(UserWarning, match="6 of 6 images have failed"):
-        study = measure(notes, detection={}, cache=tmp_path)
-    assert len(attempts) == 1 and set(study.images().status) == {"There is no model."}
 
 
 def test_without_a_thickness_there_is_no_density(measure, folder):

@@ -17,6 +17,7 @@ from benchmarks.training.stored_configs import load_config
 from hyperspy_stereo.training.detector import adapting
 from hyperspy_stereo.training.recipe import labels
 from hyperspy_stereo.weights import load_weights, save_weights
+from hyperspy_stereo.weights.weight_files import file_of
 
 
 class Begun(Exception):
@@ -24,7 +25,7 @@ class Begun(Exception):
 
 
 @pytest.fixture(autouse=True)
-def label_file(tmp_path, monkeypatch, tiny_detector):
+def label_file(tmp_path, monkeypatch):
     def begin(*_):
         raise Begun
 
@@ -34,7 +35,7 @@ def label_file(tmp_path, monkeypatch, tiny_detector):
     shape = {"label": "Versetzung", "shape_type": "line", "points": [[5, 5], [30, 30]]}
     Path("a.json").write_text(json.dumps({"shapes": [shape], "imagePath": "a.png"}))
     for suffix in (".safetensors", ".json"):
-        shutil.copy(tiny_detector.with_suffix(suffix), f"start{suffix}")
+        shutil.copy(file_of("detector-lines-4", "detector").with_suffix(suffix), f"start{suffix}")
 
 
 @pytest.mark.parametrize(

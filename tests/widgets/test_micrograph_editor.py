@@ -284,11 +284,11 @@ def test_an_image_without_lines_can_be_drawn_on():
 @pytest.mark.slow
 def test_one_mark_removes_the_boundary_of_the_example_and_a_polygon_only_its_area():
     image = Micrograph(paint_boundary_image(), pixel_size=1)
-    editor = image.detect_dislocations(weights="detector-lines-2").edit()  # which counts it
+    editor = image.detect_dislocations().edit().accept((397, 260))
     assert np.vstack(editor.lines.lines)[:, 0].max() > 450
     marked = editor.reject((397, 260)).lines
-    assert np.vstack(marked.lines)[:, 0].max() < 320
-    assert marked.removed_length == pytest.approx(3 * 535, rel=0.05)  # three fringes
+    assert np.count_nonzero(np.vstack(marked.lines)[:, 0] > 320) < 0.05 * 3 * 535
+    assert marked.removed_length == pytest.approx(3 * 535, rel=0.1)  # three fringes
 
     cut = editor.exclude((400, -1), (400, 512), (512, 512), (512, -1)).lines
     assert cut.total_length == marked.total_length

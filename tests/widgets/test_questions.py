@@ -11,9 +11,7 @@ from hyperspy_stereo.lines.series.answers import list_answers
 from hyperspy_stereo.lines.series.findings import Finding, Kind, list_set_aside
 from hyperspy_stereo.lines.series.open_signs import match_up_to_sign
 from hyperspy_stereo.lines.series.verdicts import Verdict
-from hyperspy_stereo.series.micrographs import surveying
 from tests.multiview.drawn_result import drawn_result
-from tests.multiview.drawn_views import SIDE_PX
 from tests.series.drawn_figure import (
     ARCS,
     CAMERAS,
@@ -227,15 +225,3 @@ def test_true_answers_lead_each_arc_to_a_set_with_its_vector():
         for line, answer in enumerate(list_answers(editor.lines))
     ]
     assert np.mean(is_right) > 0.8
-
-
-@pytest.mark.slow
-def test_what_the_classifier_takes_for_artefacts_is_set_aside(monkeypatch):
-    def take_left_half(view, paths, *_):
-        return np.array([path[:, 0].mean() < view.shape[1] / 2 for path in paths])
-
-    monkeypatch.setattr(surveying, "find_clutter", take_left_half)
-    panels = as_signals(draw_panels())
-    network = reconstruct_series(panels, "Fe", g=G, mode="BF-TEM")
-    assert Kind.CLASSIFIED in {each.kind for each in list_set_aside(network)}
-    assert np.mean(network.points_in_scan[:, 0] > 0.45 * SIDE_PX) > 0.9

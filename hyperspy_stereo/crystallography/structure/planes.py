@@ -161,10 +161,9 @@ def _boundary_probability(source: SourceImages) -> np.ndarray:
     """Return that of the first view; the network for scans does not look for boundaries."""
     if source.boundary.size:
         return source.boundary[0] / LEVELS
-    from hyperspy_stereo.lines.detection.detector_weights import PLAIN
     from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
-    return unet_probability(source.filled(0), PLAIN, valid=np.isfinite(source.images[0]))[1]
+    return unet_probability(source.filled(0), valid=np.isfinite(source.images[0]))[1]
 
 
 def _plane_of(

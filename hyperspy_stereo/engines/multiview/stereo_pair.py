@@ -29,7 +29,6 @@ from hyperspy_stereo.engines.multiview.views.line_view import (
 from hyperspy_stereo.geometry.views import ViewGeometry, stereo_angle
 from hyperspy_stereo.image.margins import blank_margins, widened
 from hyperspy_stereo.lines.detected_views import DetectedViews
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.detection.scale import choose_tracing_pixel
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
@@ -59,8 +58,8 @@ def pose_by_lines(images: np.ndarray, angle: float, tilt_axis: float | None) -> 
     small, scale = on_working_grid(list(images.astype(np.float32)), MAX_POSED_SIDE_PX)
     if min(small[0].shape) < MIN_SIDE_PX:
         return None
-    detector_info(PLAIN)  # the weights are read once, before any thread asks for them
-    maps = in_threads(lambda image: unet_probability(image, PLAIN)[0], small)
+    detector_info()  # the weights are read once, before any thread asks for them
+    maps = in_threads(lambda image: unet_probability(image)[0], small)
     views, pixel_size = views_of_maps(maps, small)
     pose = pose_pair(views, angle, tilt_axis)
     return None if pose is None else pose.enlarged(pixel_size / scale)

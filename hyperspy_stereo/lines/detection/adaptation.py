@@ -12,12 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.lines.detection.context_network import ContextNetwork
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, check_calibration
-from hyperspy_stereo.lines.detection.enlarging import resample_lines
-from hyperspy_stereo.lines.detection.network import Maps, Network, normalised, scale_shape
-from hyperspy_stereo.lines.detection.scale import reduce_image
-from hyperspy_stereo.neural.tiles import in_tiles, resized
+from hyperspy_stereo.lines.detection.line_network import Predictor
+from hyperspy_stereo.lines.detection.network import Maps
+from hyperspy_stereo.lines.detection.passes import predict_enlarged, reduce_image
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.weights.weight_files import ADAPTED
@@ -25,7 +23,6 @@ from hyperspy_stereo.weights.weight_files import ADAPTED
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.detection.detector import Detector
 
-PLAIN_ENLARGEMENT = 1.5  # over the scale of the detector, for a copy without DINOv2
 MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
 PREFIX = "adapted."  # of the names of the copy's tensors
 # Distances are root mean square differences of the logarithms of the encoder's mean activations.
@@ -110,7 +107,15 @@ def measure_likeness(image: np.ndarray, is_valid: np.ndarray, detector: Detector
     if detector.adapted is None:
         return 0.0
     prepared, _ = reduce_image(image, is_valid, 1.0)
-    appearance = detector.network.appearance(normalised(prepared))
+    appearance = detector.network.appearance(prepared)
+    if appearance is None:
+        report_doubt(
+            f"The weights {detector.info['name']!r} are of version 0.11 or 0.12, and can no longer "
+            "tell whether an image resembles those that they learned. Use them only for such "
+            "images, or repeat adapt(), which also makes them quicker.",
+            ImageQualityWarning,
+        )
+        return 1.0
     likeness = Adaptation.from_info(detector.info).likeness(appearance)
     if likeness < MIN_LIKENESS:
         report_doubt(
@@ -131,22 +136,10 @@ def with_adapted(
     return Adaptation.from_info(detector.info).merge(maps, adapted, likeness)
 
 
-def scale_channels(image: np.ndarray, factor: float) -> np.ndarray:
-    """Return the input channels of a U-Net for an image that is enlarged by a factor."""
-    return normalised(resized(image, scale_shape(image.shape, factor)))
-
-
-def predict_adapted(image: np.ndarray, factor: float, network: Network | ContextNetwork) -> Maps:
+def predict_adapted(image: np.ndarray, factor: float, network: Predictor) -> Maps:
     """Return an adapted network's probabilities of lines and boundaries, on the image's grid."""
-    if isinstance(network, ContextNetwork):
-        prediction = network.predict(image, factor)
-        return prediction.line, prediction.extended
-    channels = scale_channels(image, factor * PLAIN_ENLARGEMENT)
-    upright = in_tiles(network, channels, multiple=network.multiple)
-    rotated = in_tiles(network, channels[:, ::-1, ::-1], multiple=network.multiple)
-    line, boundary = 0.5 * (upright + rotated[:, ::-1, ::-1])
-    shape = (image.shape[0], image.shape[1])
-    return resample_lines(line, shape), resized(boundary, shape).clip(0, 1)
+    prediction = predict_enlarged(image, factor, network)
+    return prediction.ridge, prediction.extended
 
 
 def mix(first: np.ndarray, second: np.ndarray, fraction: float) -> np.ndarray:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
-from hyperspy_stereo.neural.dinov2 import is_switched_off
 from hyperspy_stereo.weights.weight_files import read_info
 
 if TYPE_CHECKING:
@@ -130,24 +129,21 @@ class DetectorWeights(Enum):
 
     Attributes
     ----------
-    LINES_3 : DetectorWeights
-        Lines and five kinds of clutter, from a U-Net that is told what DINOv2 sees.
-    LINES_2 : DetectorWeights
-        Lines and boundaries from a U-Net alone, which needs no download. It reads views of scans.
+    LINES_4 : DetectorWeights
+        Lines and five kinds of clutter, in single images, pairs and series.
     DEFAULT : DetectorWeights
         What reads micrographs where nothing is said.
 
     Examples
     --------
-    >>> DetectorWeights.DEFAULT is DetectorWeights.LINES_3
+    >>> DetectorWeights.DEFAULT is DetectorWeights.LINES_4
     True
-    >>> DetectorWeights.LINES_2.file
-    'detector-lines-2.safetensors'
+    >>> DetectorWeights.LINES_4.file
+    'detector-lines-4.safetensors'
     """
 
-    LINES_2 = "detector-lines-2"
-    LINES_3 = "detector-lines-3"
-    DEFAULT = LINES_3
+    LINES_4 = "detector-lines-4"
+    DEFAULT = LINES_4
 
     @property
     def file(self) -> str:
@@ -176,13 +172,10 @@ class DetectorWeights(Enum):
         return adapt(labels, to, self, **options)
 
 
-PLAIN = DetectorWeights.LINES_2  # the U-Net alone
-
-
 def weights_name(weights: DetectorWeights | str | os.PathLike | None) -> str:
     """Name or path of the weights that a user means, for ``load_weights``."""
     if weights is None:
-        return (PLAIN if is_switched_off() else DetectorWeights.DEFAULT).value
+        return DetectorWeights.DEFAULT.value
     if isinstance(weights, DetectorWeights):
         return weights.value
     if not isinstance(weights, str | os.PathLike):

@@ -11,8 +11,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 import numpy as np
-from scipy import ndimage
-from scipy.special import expit
+from scipy.special import expit, logit
 
 from hyperspy_stereo.lines.detection.network import Network, load_shipped, normalised
 from hyperspy_stereo.neural.device import checked_device
@@ -98,12 +97,6 @@ def _apply_network(image: np.ndarray, device: str | None) -> np.ndarray:
     return in_tiles(network.logits, normalised(image), multiple=network.multiple)
 
 
-def _decode_doubt(outputs: np.ndarray) -> np.ndarray:
-    of_dislocation, of_others = outputs[Origin.DISLOCATION], outputs[1 : len(Origin)]
-    highest = of_others.max(axis=0)
-    return highest + np.log(np.exp(of_others - highest).sum(axis=0)) - of_dislocation
-
-
 def load_network(device: str) -> Network:
     """Return the U-Net on a device; it is read once in a process."""
     return load_shipped(WEIGHTS, KIND, device)
@@ -111,15 +104,19 @@ def load_network(device: str) -> Network:
 
 def decode_outputs(outputs: np.ndarray) -> Features:
     """Return the features for the outputs (channels, H, W) of the U-Net."""
-    of_others = outputs[1 : len(Origin)]
-    highest = of_others.max(axis=0)
-    origin = np.zeros(highest.shape, np.uint8)
-    for number, logits in enumerate(of_others, start=1):  # faster than argmax across channels
-        origin[logits == highest] = number
+    import torch
+
+    logits = torch.from_numpy(outputs)  # its half precision is many times quicker than NumPy's
+    of_others = logits[1 : len(Origin)]
+    highest = of_others.amax(dim=0)
+    origin = torch.zeros(highest.shape, dtype=torch.uint8)
+    for number, each in enumerate(of_others, start=1):  # faster than argmax across channels
+        origin.masked_fill_(each == highest, number)
+    doubt = of_others.logsumexp(dim=0) - logits[Origin.DISLOCATION]
     return Features(
-        doubt=_decode_doubt(outputs).astype(np.float16),
-        origin=origin,
-        plane=outputs[PLANE].astype(np.float16),
+        doubt=doubt.half().numpy(),
+        origin=origin.numpy(),
+        plane=logits[PLANE].half().numpy(),
         loops=_find_ellipses(outputs),
     )
 
@@ -139,18 +136,19 @@ def decode_shapes(encoded: np.ndarray) -> np.ndarray:
 
 
 def _find_ellipses(outputs: np.ndarray) -> Ellipses:
-    heat = expit(outputs[LOOP])
-    is_peak = (heat > MIN_LOOP_STRENGTH) & (heat == ndimage.maximum_filter(heat, PEAK_WINDOW_PX))
-    peaks = np.argwhere(is_peak)
+    candidates = np.argwhere(outputs[LOOP] > logit(MIN_LOOP_STRENGTH))
     offsets = np.argwhere(np.ones((PEAK_WINDOW_PX, PEAK_WINDOW_PX))) - PEAK_WINDOW_PX // 2
-    pixels = (peaks[:, None] + offsets).clip(0, np.subtract(heat.shape, 1))
+    pixels = (candidates[:, None] + offsets).clip(0, np.subtract(outputs.shape[1:], 1))
+    heat = expit(outputs[LOOP, pixels[..., 0], pixels[..., 1]])
+    is_peak = heat[:, len(offsets) // 2] == heat.max(axis=1)
+    pixels, heat = pixels[is_peak], heat[is_peak]
     rows, columns = np.moveaxis(pixels, 2, 0)
-    weights = heat[rows, columns] ** 2
+    weights = heat**2
     weights /= weights.sum(axis=1, keepdims=True)
     means = np.sum(outputs[:, rows, columns] * weights, axis=2)
     return Ellipses(
         centres=np.einsum("np,npi->ni", weights, pixels[..., ::-1]),
         shapes=decode_shapes(means[SHAPE].T),
-        strengths=heat[is_peak],
+        strengths=heat.max(axis=1),
         shown=means[SHOWN],
     )

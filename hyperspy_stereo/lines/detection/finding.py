@@ -9,7 +9,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 from scipy import ndimage
-from scipy.special import expit
 
 from hyperspy_stereo.image.burnt_in import picture_rows
 from hyperspy_stereo.image.ridge_detector import (
@@ -19,7 +18,6 @@ from hyperspy_stereo.image.ridge_detector import (
     check_image,
     ridge_probability,
 )
-from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.adaptation import measure_likeness, with_adapted
 from hyperspy_stereo.lines.detection.area.valid_area import (
     exclude_invalid,
@@ -29,28 +27,37 @@ from hyperspy_stereo.lines.detection.area.valid_area import (
     with_rim,
 )
 from hyperspy_stereo.lines.detection.causes import Cause
-from hyperspy_stereo.lines.detection.context_network import (
-    MIN_UNSURE_PROBABILITY,
-    SECOND_SCALE,
-    predict_with_context,
-)
 from hyperspy_stereo.lines.detection.detector import Detector, Weights, load_detector
-from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
+from hyperspy_stereo.lines.detection.detector_weights import calibrated
 from hyperspy_stereo.lines.detection.enlarging import enlarge_labels, enlarge_lines
 from hyperspy_stereo.lines.detection.network import Maps, scale_shape
+from hyperspy_stereo.lines.detection.passes import Pass, Passes
 from hyperspy_stereo.lines.detection.pieces import Pieces, trace_pieces
-from hyperspy_stereo.lines.detection.plain_passes import predict_alone
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
     BRIGHT,
+    DARK,
     Polarity,
-    decide_polarity,
-    has_dark_details,
+    check_polarity,
     read_polarity,
 )
-from hyperspy_stereo.lines.detection.scale import Scale, check_scales, choose_scale, reduce_image
+from hyperspy_stereo.lines.detection.scale import Scale, check_scales, choose_scale
+from hyperspy_stereo.lines.detection.sorting import (
+    count_straight_ridges,
+    find_straight_boundaries,
+    level_ridges,
+    name_removed,
+    shift_odds,
+    trace_look_alikes,
+)
 from hyperspy_stereo.neural.tiles import reduce_mask, resized
+from hyperspy_stereo.weights.weight_files import NETWORK
 
+# Relative to the scale of the lines. The second look uses two of the samples that choose it.
+SECOND_SCALE, OVERVIEW_SCALE = 0.5, 0.25
+AUGMENTED_SCALES = 0.7, 0.85
+SECOND_LOOK_WIDTHS_PX = 2.5, 4.5  # of lines, between which its weight rises from nothing
+EVIDENCE_LEVEL = 2 / 3  # of the network's probability, at which a tracer gets even odds
 CONTEXT_FRACTION = 0.05  # of the image, that the detector sees around a region
 
 
@@ -72,8 +79,6 @@ class Known:
         Factors by which to enlarge the image, for one pass of the detector each.
     polarity : {"auto", "dark", "bright"}
         The contrast of the lines.
-    expects_dark_lines : bool, optional
-        The contrast that the imaging mode gives, which a negative does not have.
     """
 
     is_valid: np.ndarray | None = None
@@ -82,19 +87,22 @@ class Known:
     holes: bool = True
     scales: str | float | Sequence[float] = "auto"
     polarity: str = AUTOMATIC
-    expects_dark_lines: bool | None = None
 
 
 @dataclass(frozen=True)
 class UNetSettings:
-    """How the U-Nets detect: the arguments of `unet_probability`."""
+    """How the network detects: the arguments of `unet_probability`.
+
+    A tracer that weighs several images takes the probabilities `as_evidence`. These then mean the
+    same in all images, and nothing is sorted out.
+    """
 
     weights: Weights = None
     device: str | None = None
     augment: bool = False
     straight_boundaries: bool = True
-    bundles: bool = True
     second_look: bool = True
+    as_evidence: bool = False
 
 
 class Decisions(NamedTuple):
@@ -153,73 +161,42 @@ class ImageLines:
         return trace_pieces(self.line, self.boundary, self.causes, self.threshold, scale)
 
 
-@dataclass(frozen=True, eq=False)
-class View:
-    """An `image` in working pixels as the networks read it, and where it `is_dead`.
-
-    They see it with an `enlargement` of 1 or more, unless there are `given_scales`.
-    """
-
-    image: np.ndarray
-    is_dead: np.ndarray
-    enlargement: float
-    given_scales: list[float]
-    is_polarity_known: bool
-
-    @cached_property
-    def is_live(self) -> np.ndarray:
-        """Mask of the pixels that may show a line; none runs along the edge of a dead area."""
-        if not self.is_dead.any():
-            return ~self.is_dead
-        return ndimage.distance_transform_edt(~self.is_dead) > RIM
-
-
 def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> ImageLines:
     """Return the lines of a micrograph (H, W), and all that was decided on the way."""
     detector = load_detector(settings.weights, settings.device)
-
-    # The valid area.
     area = _find_area(image, known, settings.device)
+    is_stated = check_polarity(known.polarity) != AUTOMATIC
+    passes = Passes(
+        area.image, area.is_visible, detector.network, is_stated, known.polarity == DARK
+    )
 
     # The scale. All further work is done on no more pixels than the lines need.
-    given_scales = check_scales(known.scales, image.shape)
-    if given_scales:
-        scale = Scale(max(given_scales))
+    if scales := check_scales(known.scales, image.shape):
+        scale = Scale(max(scales))
+        result = passes.average({each: each for each in scales})
     else:
-        scale = choose_scale(area.image, area.is_wanted, detector)
+        scale = choose_scale(passes, area.is_wanted)
+        result = passes.average(_weigh_passes(scale, settings))
+        if settings.second_look:
+            result = passes.heed_boundaries(result, OVERVIEW_SCALE * scale.factor)
     reduction = min(scale.factor, 1.0)
-    working, is_dead = reduce_image(area.image, area.is_visible, reduction)
-
     if known.is_valid is None:
         area = area.without_rim(round(RIM / reduction))
 
-    # The polarity. With DINOv2 the lines tell it, but an image and its negative need equal passes.
-    is_counted = reduce_mask(area.is_wanted, is_dead.shape) & ~is_dead
-    is_open = detector.context is not None and known.polarity == AUTOMATIC
-    if is_open:
-        polarity = Polarity(has_dark_details(working), 0.0)
-    else:
-        expected = known.expects_dark_lines
-        polarity = decide_polarity(working, is_counted, known.polarity, expected, detector)
-
-    # The prediction.
-    is_inverted = detector.prefers_dark_lines and not polarity.is_dark
-    view = View(
-        -working if is_inverted else working,
-        is_dead,
-        enlargement=scale.factor / reduction,
-        given_scales=[each / reduction for each in given_scales],
-        is_polarity_known=not is_open,
-    )
-    maps, removed = _predict(detector, view, settings)
+    maps, removed = _sort_ridges(result, detector, settings)
+    working = result.view if passes.is_dark else -result.view
     likeness = measure_likeness(area.image, area.is_visible, detector)
     if likeness > 0:
-        maps = with_adapted(working, maps, view.enlargement, detector, likeness)
+        maps = with_adapted(working, maps, scale.factor / reduction, detector, likeness)
         removed[maps[0] > detector.threshold] = Cause.NONE
-    line, boundary = (np.asarray(each * view.is_live, np.float32) for each in maps)
-    removed = removed * view.is_live
-    if is_open:
-        polarity = read_polarity(working, is_counted * (line > detector.threshold))
+    # No line runs along the edge of a dead area.
+    is_live = ~ndimage.maximum_filter(result.is_dead, 2 * RIM + 1) if result.is_dead.any() else True
+    line, boundary = (np.asarray(each * is_live, np.float32) for each in maps)
+    removed = removed * is_live
+
+    polarity = Polarity(passes.is_dark, 0.0)
+    if not is_stated:
+        polarity = read_polarity(working, line * reduce_mask(area.is_wanted, line.shape))
 
     # Back to the given pixels, in which the result traces its lines and gives each piece a doubt.
     if reduction < 1:
@@ -232,25 +209,52 @@ def find_lines(image: np.ndarray, known: Known, settings: UNetSettings) -> Image
     return ImageLines(area.embed(line), area.embed(boundary), causes, decisions, detector.threshold)
 
 
+def _weigh_passes(scale: Scale, settings: UNetSettings) -> dict[float, float]:
+    """Return the weight of the pass at each scale.
+
+    A coarser pass supports diffuse lines, and seldom shares the mistakes of the first. But it
+    cannot part close lines, and misses narrow ones.
+    """
+    factors = [1.0, *(AUGMENTED_SCALES if settings.augment else ())]
+    weights = {factor * scale.factor: factor for factor in factors}
+    width = scale.line_width * scale.factor or np.inf
+    second_weight = float(np.interp(width, SECOND_LOOK_WIDTHS_PX, (0, SECOND_SCALE)))
+    if settings.second_look and second_weight > 0:
+        weights[SECOND_SCALE * scale.factor] = second_weight
+    return weights
+
+
+def _sort_ridges(
+    result: Pass, detector: Detector, settings: UNetSettings
+) -> tuple[Maps, np.ndarray]:
+    """Return the probabilities of lines and of clutter, and the `Cause` of each removed pixel."""
+    ridge, extended = result.ridge, result.prediction.extended
+    if settings.as_evidence:
+        return (shift_odds(ridge, EVIDENCE_LEVEL), extended), np.zeros(ridge.shape, np.uint8)
+    if NETWORK in detector.info:  # the thresholds of earlier weights hold for all images
+        ridge = level_ridges(ridge)
+    line = calibrated(ridge, detector.calibration)
+    is_look_alike = trace_look_alikes(result.view, result.prediction, line > detector.threshold)
+    if not settings.straight_boundaries:
+        ridge = count_straight_ridges(ridge, is_look_alike)
+        line = calibrated(ridge, detector.calibration)
+    is_line = line > detector.threshold
+    removed = name_removed(result.prediction._replace(ridge=ridge), is_line, is_look_alike)
+    doubt = 1 - ndimage.maximum_filter(ridge, 3)
+    if settings.straight_boundaries:
+        is_straight = is_line & find_straight_boundaries(result.view, ridge)
+        removed[is_straight] = Cause.STRAIGHT
+        line = np.where(is_straight, 0, line)
+        doubt[is_straight] = 1
+    return (line, np.where(is_line | (removed > 0), doubt, extended)), removed
+
+
 def find_ridge_lines(image: np.ndarray, known: Known, settings: dict[str, Any]) -> ImageLines:
     """Return the lines that the ridge filter with its `settings` finds in the valid area."""
     area = _find_area(image, known, None)
     line, boundary = ridge_probability(area.image, valid=area.is_visible, **settings)
     decisions = Decisions(area.fraction, has_dark_lines=settings.get("polarity") != BRIGHT)
     return ImageLines(area.embed(line), area.embed(boundary), area.excluded, decisions, STRICT)
-
-
-def find_clutter(image: np.ndarray, paths: Sequence[np.ndarray], device: str | None) -> np.ndarray:
-    """Return which paths (n, 2) of an image with dark lines are almost surely no dislocation."""
-    if not paths:
-        return np.zeros(0, bool)
-    network = load_detector(DetectorWeights.DEFAULT, device).context
-    assert network is not None
-    # The paths are given, so the coarse pass will do, at a third of the time.
-    prediction = network.predict_at_scales(image, [SECOND_SCALE], is_polarity_known=True)
-    probability = expit(prediction.log_odds)
-    means = [nearest_values(probability, path).mean() for path in paths]
-    return np.less(means, MIN_UNSURE_PROBABILITY)
 
 
 @dataclass(frozen=True, eq=False)
@@ -313,12 +317,3 @@ def _surround(mask: np.ndarray) -> tuple[slice, slice]:
         return slice(max(first - margin, 0), len(is_used) - n_after + margin)
 
     return span(1), span(0)
-
-
-def _predict(detector: Detector, view: View, settings: UNetSettings) -> tuple[Maps, np.ndarray]:
-    """Return the probabilities of lines and boundaries, and the `Cause` of each removed pixel."""
-    if view.is_dead.all():
-        nothing = np.zeros(view.image.shape, np.float32)
-        return (nothing, nothing), np.zeros(view.image.shape, np.uint8)
-    predict = predict_alone if detector.context is None else predict_with_context
-    return predict(detector, view, settings)

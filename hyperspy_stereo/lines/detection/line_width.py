@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import numpy as np
-from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.ground import without_ground
+from hyperspy_stereo.image.smoothing import gaussian
 
 
 def line_width(
@@ -23,19 +23,26 @@ def line_width(
 
     # Unit vectors across the lines: (cos, sin) is the direction of the larger second derivative,
     # on a ridge the one along it.
-    gy, gx = np.gradient(ndi.gaussian_filter(mask.astype(np.float32), 2.0))
-    yy, yx = np.gradient(gy)
-    angle = (0.5 * np.arctan2(2 * yx, np.gradient(gx, axis=1) - yy))[ys, xs, None, None]
+    smooth = np.pad(gaussian(mask, 2.0), 2, mode="edge")
+
+    def at(down: int, right: int) -> np.ndarray:
+        return smooth[ys + 2 + down, xs + 2 + right]
+
+    mixed = at(1, 1) + at(-1, -1) - at(1, -1) - at(-1, 1)
+    difference = at(0, 2) + at(0, -2) - at(2, 0) - at(-2, 0)
+    angle = 0.5 * np.arctan2(2 * mixed, difference)[:, None, None]
     ny, nx = np.cos(angle), -np.sin(angle)
 
     # The image across each line, averaged over 4 px to both sides along it; mirrored at the rim. A
     # background that rises by as much as the line is deep would pass for a wide line.
     step, reach = 0.5, 24  # px
-    across, along = np.arange(-reach, reach + step / 2, step)[:, None], np.arange(-4, 5)
-    rows = ys[:, None, None] + across * ny + along * nx
-    columns = xs[:, None, None] + across * nx - along * ny
+    ys, xs = (each[:, None, None].astype(np.float32) for each in (ys, xs))
+    across = np.arange(-reach, reach + step / 2, step, dtype=np.float32)[:, None]
+    along = np.arange(-4, 5, dtype=np.float32)
+    rows = ys + across * ny + along * nx
+    columns = xs + across * nx - along * ny
     detail = without_ground(np.asarray(image, np.float32))
-    profiles = ndi.map_coordinates(detail, [rows, columns], order=1, mode="reflect").mean(axis=-1)
+    profiles = _interpolate(detail, rows, columns).mean(axis=-1)
     profiles -= np.median(profiles, axis=1, keepdims=True)
 
     # The greatest contrast within 3 px of the centre line, where it is clear enough.
@@ -60,3 +67,15 @@ def line_width(
 
     mirrored = share[:, ::-1], share.shape[1] - 1 - peak
     return float(np.median(half_width(share, peak) + half_width(*mirrored)))
+
+
+def _interpolate(image: np.ndarray, rows: np.ndarray, columns: np.ndarray) -> np.ndarray:
+    """Return the values of an image that is mirrored at its rim; SciPy takes five times as long."""
+    import torch
+    from torch.nn.functional import grid_sample
+
+    height, width = image.shape
+    grid = np.stack([(2 * columns + 1) / width - 1, (2 * rows + 1) / height - 1], axis=-1)
+    at = torch.from_numpy(grid.reshape(1, len(rows), -1, 2))
+    values = grid_sample(torch.from_numpy(image)[None, None], at, "bilinear", "reflection", False)
+    return values.numpy().reshape(rows.shape)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
 from itertools import product
 from typing import TYPE_CHECKING
@@ -12,7 +13,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.image.bad_pixels import LIMIT
 from hyperspy_stereo.image.ridge_detector import SMALLEST
 from hyperspy_stereo.neural.device import full_precision
-from hyperspy_stereo.weights.weight_files import load_weights, restore
+from hyperspy_stereo.weights.weight_files import build_network, load_weights
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -86,35 +87,37 @@ def normalised(image: np.ndarray) -> np.ndarray:
     return result
 
 
+def average_activations(
+    encode: Callable[[Tensor], list[Tensor]], image: np.ndarray, device: str
+) -> np.ndarray:
+    """Return the logarithm of the mean activation of each channel of an encoder, in an image."""
+    import torch
+
+    channels = normalised(image)
+    height, width = image.shape
+    rows = np.array_split(np.arange(height), -(-height // APPEARANCE_TILE_PX))
+    columns = np.array_split(np.arange(width), -(-width // APPEARANCE_TILE_PX))
+    means = []
+    with torch.inference_mode():
+        for y, x in product(rows, columns):
+            # An encoder needs even sides.
+            tile = channels[:, y[len(y) % 2] : y[-1] + 1, x[len(x) % 2] : x[-1] + 1]
+            levels = encode(torch.from_numpy(tile.copy())[None].to(device))
+            means.append(torch.cat([level[0].mean((1, 2)) for level in levels]).cpu().numpy())
+    return np.log(np.mean(means, axis=0, dtype=float) + MIN_ACTIVATION)
+
+
 class Network:
     """A network with its weights on a device: channels (2, h, w) -> probabilities (n, h, w)."""
 
     def __init__(self, module: ResidualUNet, device: str) -> None:
         import torch
 
-        # Not bfloat16: its rounding can tip the choice of scale, and with it which lines are found.
         module = module.eval().to(device, torch.float32)
         # torch declares no call with memory_format alone
         self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
         self._device = device
         self.multiple = module.multiple
-
-    def appearance(self, channels: np.ndarray) -> np.ndarray:
-        """Return the logarithm of the mean activation of each channel of the encoder."""
-        import torch
-
-        height, width = channels.shape[1:]
-        rows = np.array_split(np.arange(height), -(-height // APPEARANCE_TILE_PX))
-        columns = np.array_split(np.arange(width), -(-width // APPEARANCE_TILE_PX))
-        means = []
-        with torch.inference_mode():
-            for y, x in product(rows, columns):
-                # The stem needs even sides.
-                tile = channels[:, y[len(y) % 2] : y[-1] + 1, x[len(x) % 2] : x[-1] + 1]
-                given = torch.from_numpy(tile.copy())[None].to(self._device)
-                levels = self._module.encoder(self._module.stem(given))
-                means.append(torch.cat([level[0].mean((1, 2)) for level in levels]).cpu().numpy())
-        return np.log(np.mean(means, axis=0, dtype=float) + MIN_ACTIVATION)
 
     def activations(self, tile: Tensor) -> list[Tensor]:
         """Return the maps of each level of the encoder, and of the decoder's last block."""
@@ -147,7 +150,5 @@ def load_shipped(name: str, kind: str, device: str) -> Network:
     """Return a U-Net of the package on a device; it is read once in a process."""
     from hyperspy_stereo.neural.unet import ResidualUNet, folded
 
-    state, info = load_weights(name, kind)
-    module = ResidualUNet(**info["architecture"])
-    restore(module, state, name)
+    module = build_network(ResidualUNet, *load_weights(name, kind))
     return Network(folded(module), device)

@@ -25,16 +25,14 @@ def unet_probability(
     valid: np.ndarray | None = None,
     device: str | None = None,
     straight_boundaries: bool = True,
-    bundles: bool = True,
     second_look: bool = True,
     polarity: str = AUTOMATIC,
 ) -> Maps:
     """Calibrated probabilities of dislocation lines and of boundaries in one view.
 
     Samples of the view first tell at which scale its lines show best, and the view is resampled to
-    that scale. The default weights are those of a U-Net that is told what DINOv2 sees. It traces
-    all that looks like a line, and says which of that is a boundary, a slip trace, a fringe, a
-    particle or lettering. Other weights are of a U-Net alone, which makes three passes.
+    that scale. A network then finds the dislocations, and tells them from boundaries, slip traces,
+    fringes, particles and lettering.
 
     Parameters
     ----------
@@ -56,16 +54,12 @@ def unet_probability(
     straight_boundaries : bool, default True
         Whether what runs straight from one edge of the view to another may be a boundary or a
         trace. False for views of long straight dislocations, such as misfit dislocations.
-    bundles : bool, default True
-        Whether a U-Net alone looks once more, enlarged, at what may be the fringes of a fault, in
-        case it is a bundle of lines. Only with ``scales="auto"``.
     second_look : bool, default True
-        Whether the default weights also see a reduced copy of the view, which takes a third as
-        long as the view itself. False also saves the look at `bundles`. Only with
-        ``scales="auto"``.
+        Whether the network also sees the view at half of the scale, which supports diffuse lines.
+        Only with ``scales="auto"``.
     polarity : {"auto", "dark", "bright"}, default "auto"
         Whether lines are darker or brighter than their background; "auto" reads it from the lines
-        of the view. Only a network that you have trained yourself sees the view as it is given.
+        of the view.
 
     Returns
     -------
@@ -73,8 +67,8 @@ def unet_probability(
         Probability of a dislocation line, about 3 px wide along each. Zeros where the image is
         constant. `detector_weights.thresholds` gives the levels of lines and candidates.
     boundary : (H, W) float32 in [0, 1]
-        Probability of a grain boundary, a fault's fringes or another extended thing. On a line of
-        the default weights, it is the probability that this line is no dislocation.
+        Probability of a grain boundary, a fault's fringes or another extended thing. On a line,
+        it is the probability that this line is no dislocation.
 
     Raises
     ------
@@ -97,6 +91,6 @@ def unet_probability(
     """
     image = check_image(image)
     is_valid = np.ones(image.shape, bool) if valid is None else np.asarray(valid, bool)
-    settings = UNetSettings(weights, device, augment, straight_boundaries, bundles, second_look)
+    settings = UNetSettings(weights, device, augment, straight_boundaries, second_look)
     result = find_lines(image, Known(is_valid=is_valid, scales=scales, polarity=polarity), settings)
     return result.line, result.boundary

@@ -8,30 +8,28 @@ search starts from the usual width of a line in nm.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.image.bad_pixels import despike, out_of_range
 from hyperspy_stereo.image.noise.detail_limit import measure_detail_limit
-from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT, live_image
+from hyperspy_stereo.image.ridge_detector import SMALLEST, STRICT
 from hyperspy_stereo.lines.detection.line_width import line_width
-from hyperspy_stereo.lines.detection.network import scale_shape
-from hyperspy_stereo.lines.detection.polarity import has_dark_details
-from hyperspy_stereo.neural.tiles import binned, binned_maximum, reduce_mask, reduced
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.lines.detection.detector import Detector
+from hyperspy_stereo.lines.detection.passes import Passes
+from hyperspy_stereo.neural.tiles import binned, binned_maximum, reduce_mask
 
 MAX_SCALE = 2.0  # that is tried without being asked for
-MIN_SCALE = 1 / 23
+MIN_SCALE = 1 / 20
 
 # One image. Widths are those at half of the contrast, in px of the sample that shows them.
-SAMPLE_SIDE_PX = 416  # by area
+SAMPLE_SIDE_PX = 320  # by area
+# Up to this side, the three finest samples show all, so that the detection can use them too.
+MAX_WHOLE_SIDE_PX = 576
 MIN_SAMPLE_SIDE_PX = 56
-N_PROFILES = 200  # across the lines of a sample; three times as many in the given pixels
-SCALE_STEP = 2**0.5
+USUAL_SIDE_PX = 832
+N_PROFILES = 300  # across the lines of a sample
+SCALE_STEP = 2.0
 PRIOR_LENGTH_PX = 20.0  # added to both lengths of a ratio, so that a few pixels decide nothing
 MIN_TYPICAL_LENGTH_FRACTION = 0.5  # of the most, that the next window must contain
 # The merit of a scale is length * resolution / width**WIDTH_EXPONENT. Pixels that only resolve
@@ -40,6 +38,7 @@ WIDTH_EXPONENT = 1.3
 NARROWEST_USEFUL_PX = 3.5
 RESOLVED_FREQUENCY = 0.3  # 1/px
 MERIT_SHARPNESS = 6.0  # the power of the merit by which a scale counts in the mean of all
+FIRST_LOOK_GAIN = 1.4
 MIN_REDUCED_WIDTH_PX = 3.3  # no image is reduced further, whatever the merit
 # The given pixels are kept if they are nearly best, or if they resolve detail and show most of the
 # length as narrow lines.
@@ -68,6 +67,7 @@ CONTRAST_FIT_SCALES = (1.0, 2.0)
 # take many times the memory and time.
 MIN_BINNED_WIDTH_PX = 4.0
 MIN_BINNED_SIDE_PX = 64
+BINNING_STEP = 2**0.5
 
 # Takes a pixel, and the pixel at which the same field would fill a sample, both in nm. Returns a
 # sample of some images, each with its probability of a line.
@@ -98,36 +98,53 @@ class _Sample(NamedTuple):
         return float(self.weights[is_inside].sum()) / self.scale
 
 
-def choose_scale(image: np.ndarray, is_valid: np.ndarray, detector: Detector) -> Scale:
-    """Return the scale at which the valid pixels of an image show the most length of narrow lines.
+def choose_scale(passes: Passes, is_wanted: np.ndarray) -> Scale:
+    """Return the scale at which the wanted pixels of an image show the most length of narrow lines.
 
     The width alone cannot tell: noise makes wide lines seem narrow, and at any scale the detector
     picks out the lines that it sees well. But in noise it finds only a small part of the length.
     """
-    samples, lengths = _sample_coarse_to_fine(image, is_valid, detector)
+    image = passes.image
+    samples, lengths = _sample_coarse_to_fine(passes, is_wanted)
     scales = np.array([sample.scale for sample in samples])
     widths = np.array([sample.width for sample in samples])
     has_lines = np.isfinite(widths)
     if not has_lines.any():
-        # Too few lines to tell. Larger frames than a sample are mostly sampled too finely.
-        return Scale(min(2 * SAMPLE_SIDE_PX / np.sqrt(image.size), 1.0))
+        # Too few lines to tell. Large frames are mostly sampled too finely.
+        return Scale(min(USUAL_SIDE_PX / np.sqrt(image.size), 1.0))
     lengths = lengths * has_lines
     finest = measure_detail_limit(image) / RESOLVED_FREQUENCY
     resolutions = np.minimum(scales, finest)
     merits = lengths * resolutions / np.fmax(widths, NARROWEST_USEFUL_PX) ** WIDTH_EXPONENT
     weights = (merits / merits.max()) ** MERIT_SHARPNESS
     factor = float(np.exp(np.average(np.log(scales), weights=weights)))
-    factor = _spare_narrow_lines(factor, scales[has_lines], widths[has_lines])
+    finest_showing = float(scales[lengths >= MIN_KEPT_LENGTH_FRACTION * lengths.max()].max())
+    spared = _spare_narrow_lines(factor, scales[has_lines], widths[has_lines])
+    factor = max(factor, min(spared, finest_showing))
+    # The second look is coarser, so the first is rather too fine, if the detail allows that.
+    factor = max(factor, min(FIRST_LOOK_GAIN * factor, finest / FIRST_LOOK_GAIN))
+    factor = min(factor, FIRST_LOOK_GAIN * finest_showing)
 
-    shows_most = lengths[-1] >= MIN_KEPT_LENGTH_FRACTION * lengths.max()
     is_sharp = finest >= MIN_KEPT_RESOLUTION and widths[-1] <= MAX_KEPT_WIDTH_PX
-    if factor >= MIN_KEPT_SCALE or (shows_most and is_sharp):
+    if finest_showing == 1 and (factor >= MIN_KEPT_SCALE or is_sharp):
         factor = 1.0
+    # Between two samples, the detector can turn to taking all lines for slip traces.
+    if finest_showing < factor < 1 and _loses_lines(passes, factor):
+        factor = finest_showing
     width = float(np.interp(factor, scales[has_lines], (widths / scales)[has_lines]))
     # Lines that are narrow, and do not only seem so, stay narrow in the next coarser sample.
     if factor == 1 and widths[-1] < MIN_WIDTH_PX and not (widths[-2:] > NARROWEST_USEFUL_PX).any():
         factor = min(BEST_WIDTH_PX / width, MAX_SCALE)
     return Scale(factor, width)
+
+
+def _loses_lines(passes: Passes, scale: float) -> bool:
+    """Return whether the whole image shows far less length at a scale than at the next coarser."""
+    fine, coarse = (
+        np.count_nonzero(passes.look(each).ridge > STRICT) / each
+        for each in (scale, scale / SCALE_STEP)
+    )
+    return fine < MIN_KEPT_LENGTH_FRACTION * coarse
 
 
 def _spare_narrow_lines(factor: float, scales: np.ndarray, widths: np.ndarray) -> float:
@@ -138,22 +155,25 @@ def _spare_narrow_lines(factor: float, scales: np.ndarray, widths: np.ndarray) -
 
 
 def _sample_coarse_to_fine(
-    image: np.ndarray, is_valid: np.ndarray, detector: Detector
+    passes: Passes, is_wanted: np.ndarray
 ) -> tuple[list[_Sample], np.ndarray]:
     """Return samples up to the given pixels, and the relative length of the lines at each scale.
 
     Each sample is a part of the one before that has lines, if possible its middle. Two neighbours
     are compared in the window that they share.
     """
-    coarsest = max(MIN_SAMPLE_SIDE_PX / min(image.shape), MIN_SCALE)
+    coarsest = max(MIN_SAMPLE_SIDE_PX / min(is_wanted.shape), MIN_SCALE)
     n_steps = max(int(np.log(1 / coarsest) / np.log(SCALE_STEP)), 0)
-    first, last = np.zeros(2, int), np.array(image.shape)
+    first, last = np.zeros(2, int), np.array(is_wanted.shape)
     samples: list[_Sample] = []
     lengths = [1.0]
     for scale in SCALE_STEP ** -np.arange(n_steps, -1, -1.0):
-        if samples:
-            first, last = _narrow_window(first, last, SAMPLE_SIDE_PX / scale, samples[-1], is_valid)
-        samples.append(_take_sample(image, is_valid, first, last, scale, detector))
+        is_reused = scale >= SCALE_STEP**-2 and scale**2 * is_wanted.size <= MAX_WHOLE_SIDE_PX**2
+        is_whole = (last - first == is_wanted.shape).all()
+        if samples and not (is_reused and is_whole):
+            side = SAMPLE_SIDE_PX / scale
+            first, last = _narrow_window(first, last, side, samples[-1], is_wanted)
+        samples.append(_take_sample(passes, is_wanted, first, last, float(scale)))
         if len(samples) > 1:
             prior = PRIOR_LENGTH_PX / scale
             coarse, fine = (each.length_in(first, last) + prior for each in samples[-2:])
@@ -184,34 +204,15 @@ def _narrow_window(
 
 
 def _take_sample(
-    image: np.ndarray,
-    is_valid: np.ndarray,
-    first: np.ndarray,
-    last: np.ndarray,
-    scale: float,
-    detector: Detector,
+    passes: Passes, is_wanted: np.ndarray, first: np.ndarray, last: np.ndarray, scale: float
 ) -> _Sample:
     window = np.s_[first[0] : last[0], first[1] : last[1]]
-    view, is_dead = reduce_image(image[window], is_valid[window], scale)
-    if detector.prefers_dark_lines and not has_dark_details(view):
-        view = -view  # the polarity is not known yet, and a negative must get the same scale
-    probability = np.where(is_dead, 0, detector.predict(view)[0])
+    result = passes.look(scale, window)
+    probability = result.ridge * reduce_mask(is_wanted[window], result.view.shape)
     is_centre = skeletonize(probability > STRICT)
     positions = first + (np.argwhere(is_centre) + 0.5) / scale
-    width = line_width(view, probability, STRICT, N_PROFILES * (3 if scale == 1 else 1))
+    width = line_width(result.view, probability, STRICT, N_PROFILES)
     return _Sample(scale, positions, probability[is_centre] ** 2, width or np.nan)
-
-
-def reduce_image(
-    image: np.ndarray, is_valid: np.ndarray, scale: float
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return an image at a scale of at most 1, with its dead areas filled, and their mask."""
-    if scale < 1:
-        shape = scale_shape(image.shape, scale)
-        image, is_valid = reduced(image, shape), reduce_mask(is_valid, shape)
-    image, is_dead = live_image(image, is_valid)
-    # A few hot pixels would set the contrast of the whole image.
-    return despike(image) if out_of_range(image) else image, is_dead
 
 
 def check_scales(scales: str | float | Sequence[float], shape: tuple[int, ...]) -> list[float]:
@@ -307,5 +308,5 @@ def measure_line_width(image: np.ndarray, line: np.ndarray) -> float | None:
         width = line_width(binned(image, binning), binned_maximum(line, binning))
         if width is not None and width >= MIN_BINNED_WIDTH_PX:
             return binning * width
-        binning = min(binning - 1, round(binning / SCALE_STEP))
+        binning = min(binning - 1, round(binning / BINNING_STEP))
     return line_width(image, line)

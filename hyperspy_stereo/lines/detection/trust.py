@@ -40,6 +40,8 @@ MAX_DOUBTFUL_FRACTION = 0.3  # of the length of lines
 # Lower than `least_certainty`, which the mottle of most real foils fails on its own.
 MIN_MICROGRAPH_CERTAINTY = 0.4
 CLUSTER_GAP_PX = 15
+MAX_NOISE_ROWS = 256
+MAX_JUDGED_SIDE_PX = 640  # of the part of a view in which the contrast of its lines is measured
 
 
 @dataclass(frozen=True)
@@ -117,12 +119,14 @@ def line_statistics(
     length = int(centre.sum())
     if length == 0:
         return LineStatistics(0, np.nan, np.nan, np.nan, 0.0)
-    away = np.sqrt(squared_distance(np.ascontiguousarray(centre)))
+    away = np.sqrt(squared_distance(np.ascontiguousarray(centre)), dtype=np.float32)
     right, expected = float(probability[called].sum()), float(probability.sum())
-    measured = line_width(image, probability, threshold)
+    part = _choose_judged_part(centre)
+    measured = line_width(image[part], probability[part], threshold)
     width = np.nan if measured is None else measured
     noise = _noise(image)
-    contrast = _contrast(image, centre, away, max(np.nan_to_num(width, nan=3.0), 1.5), noise)
+    likely_width = max(np.nan_to_num(width, nan=3.0), 1.5)
+    contrast = _contrast(image[part], centre[part], away[part], likely_width, noise)
     visibility = np.inf if noise == 0 else contrast / noise
     return LineStatistics(
         length=length,
@@ -131,6 +135,14 @@ def line_statistics(
         width=float(width),
         covered=float((away <= MERGING_PX * pixel).mean()),
     )
+
+
+def _choose_judged_part(centre: np.ndarray) -> tuple[slice, ...]:
+    """Return the window around a typical point of some centre lines; all of a small view."""
+    points = np.argwhere(centre)
+    corner = points[len(points) // 2] - MAX_JUDGED_SIDE_PX // 2
+    corner = np.minimum(corner, np.subtract(centre.shape, MAX_JUDGED_SIDE_PX)).clip(0)
+    return tuple(slice(first, first + MAX_JUDGED_SIDE_PX) for first in corner)
 
 
 def _parallel_density(line: np.ndarray, centre: np.ndarray, sigma: float) -> np.ndarray:
@@ -243,17 +255,17 @@ def _doubtful_parts(
     probability: np.ndarray, boundary: np.ndarray, threshold: float, binning: int
 ) -> list[str]:
     """Say where the density cannot be trusted, if that concerns much of the length."""
-    centre = skeletonize(probability > threshold)
+    is_line = probability > threshold  # all lines are equally wide, so areas serve as lengths
     in_array, look_alike = find_doubtful(probability, boundary, threshold)
-    doubtful = centre & (in_array | look_alike)
-    if doubtful.sum() <= MAX_DOUBTFUL_FRACTION * centre.sum():
+    doubtful = is_line & (in_array | look_alike)
+    if doubtful.sum() <= MAX_DOUBTFUL_FRACTION * is_line.sum():
         return []
     clusters, _ = ndi.label(ndi.maximum_filter(doubtful, CLUSTER_GAP_PX))
     largest = np.bincount(clusters[doubtful]).argmax()
     y, x = binning * np.array(np.nonzero(doubtful & (clusters == largest)))
     causes = (
-        (in_array[centre].mean(), "is in fine arrays, whose faint lines are missed"),
-        (look_alike[centre].mean(), "may be slip traces or fringes"),
+        (in_array[is_line].mean(), "is in fine arrays, whose faint lines are missed"),
+        (look_alike[is_line].mean(), "may be slip traces or fringes"),
     )
     facts = [f"{100 * part:.0f} % of the length {cause}" for part, cause in causes if part >= 0.01]
     return [
@@ -295,5 +307,6 @@ def _contrast(image, centre, away, width: float, noise: float) -> float:
 def _noise(image: np.ndarray) -> float:
     """Standard deviation of the noise of single pixels."""
     second = np.array([1.0, -2.0, 1.0], np.float32)
-    curved = ndi.convolve1d(ndi.convolve1d(image, second, axis=0), second, axis=1) / 6
+    rows = ndi.convolve1d(image, second, axis=0)[:: -(-len(image) // MAX_NOISE_ROWS)]
+    curved = ndi.convolve1d(rows, second, axis=1) / 6
     return 1.4826 * float(np.median(np.abs(curved)))

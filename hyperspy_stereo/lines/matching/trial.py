@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import numpy as np
 
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN, thresholds
+from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.matching.match import match_views
 
@@ -33,13 +35,9 @@ def measure_span(
     margins = [max(size - MAX_SIDE_PX, 0) // 2 for size in images.shape[1:]]
     middle = tuple(slice(margin, margin + MAX_SIDE_PX) for margin in margins)
     images, valid = images[:, *middle], None if inside is None else inside[middle]
-    lines = np.array(
-        [
-            unet_probability(image, PLAIN, valid=valid, device=device, polarity="dark")[0]
-            for image in images
-        ]
-    )
-    strict, permissive = thresholds(detector_info(PLAIN)[1])
+    detect = partial(unet_probability, valid=valid, device=device, second_look=False)
+    lines = np.array([detect(image, polarity="dark")[0] for image in images])
+    strict, permissive = thresholds(detector_info()[1])
     matches = match_views(images, lines > strict, candidates=lines > permissive, offsets=offsets)[0]
     is_matched = matches.confidence >= MIN_CONFIDENCE
     if is_matched.sum() < max(MIN_POINTS, MIN_MATCHED_FRACTION * len(is_matched)):

@@ -29,8 +29,8 @@ STRAY_CONTRASTS = 0.35, 0.7  # away from all lines, over that on them
 BLURRED_DOUBTS = 0.14, 0.22
 CONTRAST_SIGMAS_PX = 1.5, 6.0  # of the band in which a line has its contrast
 LINE_RADIUS_PX = 6.0
-CHECKED_FRACTION = 0.7  # of the error by false and missed lines, which simulated marks leave
-COMMON_FRACTION = 0.8  # of that error, which images share; the most among the scored kinds
+CHECKED_FRACTION = 0.85  # of the error by false and missed lines, which simulated marks leave
+COMMON_FRACTION = 0.85  # of that error, which images share; the most among the scored kinds
 MAX_UNSURE_DENSITY = 0.01  # 1/px; more of unsure lines, and than of counted ones, is a tangle
 
 

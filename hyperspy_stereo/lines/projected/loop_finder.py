@@ -26,7 +26,7 @@ from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.detection.area.valid_area import blur_filling
 from hyperspy_stereo.lines.detection.features import decode_shapes
 from hyperspy_stereo.lines.detection.network import load_shipped, normalised, scale_shape
-from hyperspy_stereo.lines.detection.scale import reduce_image
+from hyperspy_stereo.lines.detection.passes import reduce_image
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.tiles import in_tiles, resized
 

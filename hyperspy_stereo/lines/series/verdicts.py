@@ -136,14 +136,15 @@ def read_clear_visibility(network: LineSet) -> np.ndarray:
     """
     verdicts = undoubted_verdicts(network)
     series = series_of(network)
-    detected = series.visibility
-    starts = np.searchsorted(network.line_index, range(network.n_lines))
-    n_inside = np.add.reduceat(np.isfinite(detected), starts, dtype=int)
-    means = np.add.reduceat(np.nan_to_num(detected), starts, dtype=float) / n_inside.clip(1)
-    by_detector = (means >= MIN_DETECTED_VISIBLE).astype(int) - (means < MIN_DETECTED_RESIDUAL)
+    # By the median, since other lines are detected where they cross an extinct one.
+    of_lines = network.split_by_line(series.visibility)
+    medians = np.ma.vstack([np.ma.median(np.ma.masked_invalid(each), axis=0) for each in of_lines])
+    detected = medians.filled(np.nan)
+    is_shown, is_extinct = detected >= MIN_DETECTED_VISIBLE, detected < MIN_DETECTED_RESIDUAL
+    by_detector = is_shown.astype(int) - is_extinct
     _, members = group_reflections(series.reflections, series.candidates)
     is_repeated = members[members.sum(axis=1) > 1].any(axis=0)
-    is_disputed = is_repeated & (verdicts == Verdict.UNCLEAR)
+    is_disputed = is_repeated & np.isin(verdicts, (Verdict.UNCLEAR, Verdict.OVERLAPPED))
     visibility = np.where(is_disputed, by_detector, as_visibility(verdicts))
     return visibility * (measure_lengths_px(network) >= MIN_LONG_PX)[:, None]
 

@@ -80,8 +80,10 @@ def sam_particles(
 
 @lru_cache(maxsize=1)
 def _load(model: str) -> Any:
-    from transformers import Sam2Model
-
+    try:
+        from transformers import Sam2Model
+    except ImportError as error:
+        raise ImportError('method="sam" needs the extra "sam": pip install transformers') from error
     try:
         return Sam2Model.from_pretrained(model).eval()
     except (OSError, ValueError) as error:

@@ -88,7 +88,7 @@ def finish_geometry(
     features = read_views(geometry, device)
 
     def build_network() -> tuple[DislocationNetwork, Survey]:
-        survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, features, device)
+        survey = survey_specimen(geometry, crystal, placed.foils, to_foil, record, features)
         joined, named, junctions = join_lines(survey.geometry, name)
         surveyed = record | {"coverage": survey.geometry.coverage}
         lines = network_of_geometry(

@@ -72,7 +72,7 @@ def reconstruct_planar(
         bar.begin(STAGES[2])
         posed = _pose_with_notes(geometry, recorded, crystal)
         foils, features = [None] * len(posed.images), read_views(geometry, device)
-        survey = survey_specimen(geometry, crystal, foils, None, record, features, device)
+        survey = survey_specimen(geometry, crystal, foils, None, record, features)
         segments = list_depthless_segments(
             survey.geometry, posed, len(candidates), survey.flat_loops
         )

@@ -37,8 +37,6 @@ from hyperspy_stereo.lines.series.prediction import (
     warn_if_mispredicted,
 )
 from hyperspy_stereo.lines.series.record import series_of
-from hyperspy_stereo.neural import dinov2
-from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt, report_doubts
 from hyperspy_stereo.runtime.progress import stages
 from hyperspy_stereo.runtime.threads import one_blas_thread
@@ -86,9 +84,6 @@ def reconstruct_images(
         record["min_probability"] = options.min_probability
     if options.keep_look_alikes:
         record["keeps_look_alikes"] = True
-    elif not dinov2.is_switched_off():
-        dinov2.load_encoder(checked_device(device))  # or a missing model would end the job late
-        record["artefacts"] = dinov2.MODEL
 
     if recorded.is_planar:
         _refuse_refining(by_overlay.OBSTACLE if refine else "")
@@ -222,7 +217,7 @@ class _Job:
         placed, device = self.orientations.select(geometry.notes_of), self.options.device
         features = read_views(geometry, device)
         crystal_in_views = self.crystal, placed.foils, placed.crystal_to_foil
-        survey = survey_specimen(geometry, *crystal_in_views, self.record, features, device)
+        survey = survey_specimen(geometry, *crystal_in_views, self.record, features)
         return describe_unmodelled(survey, geometry)
 
     def keep_geometry(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import compress
 from typing import Any
 
 import numpy as np
@@ -21,12 +20,8 @@ from hyperspy_stereo.engines.multiview.specimen.survey import (
     list_fault_normals,
     survey_views,
 )
-from hyperspy_stereo.engines.multiview.views.line_view import LineView
 from hyperspy_stereo.engines.multiview.visibility.deciding import decide_vectors
-from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.detection.features import Features
-from hyperspy_stereo.lines.detection.finding import find_clutter
-from hyperspy_stereo.lines.detection.pieces import Pieces
 from hyperspy_stereo.lines.series.findings import (
     Kind,
     Role,
@@ -38,7 +33,6 @@ from hyperspy_stereo.lines.series.findings import (
 from hyperspy_stereo.lines.series.partials import assign_roles, measure_working_pixel
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.runtime.doubts import report_doubt
-from hyperspy_stereo.runtime.threads import in_threads
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.signals.results.network import DislocationNetwork
 
@@ -59,7 +53,6 @@ def survey_specimen(
     crystal_to_foil: np.ndarray | None,
     record: dict[str, Any],
     features: Sequence[Features],
-    device: str | None = None,
 ) -> Survey:
     """Return what posed views show; the `record` says which artefacts are set aside."""
     follower = None
@@ -73,10 +66,7 @@ def survey_specimen(
         list_fault_normals(crystal, crystal_to_foil),
         follower=follower,
     )
-    classified = []
-    if "artefacts" in record:
-        classified = in_threads(partial(_classify_curves, device=device), geometry.views)
-    result = survey(record.get("keeps_look_alikes", False), classified=classified)
+    result = survey(record.get("keeps_look_alikes", False))
     if geometry.lines and not (result.geometry.lines or result.rings):
         report_doubt(
             "All traced lines look like curtains, fringes or particles. They are kept so that you "
@@ -85,13 +75,6 @@ def survey_specimen(
         )
         return survey(keeps_look_alikes=True)
     return result
-
-
-def _classify_curves(view: LineView, device: str | None) -> list[np.ndarray]:
-    """Return the pieces (n, 2) of the curves of a view that the detector takes for artefacts."""
-    pieces = Pieces.of_lines([evenly(curve, 1.0) for curve in view.curves])
-    is_artefact = find_clutter(-view.image, pieces.paths, device)
-    return list(compress(pieces.paths, is_artefact))
 
 
 def describe_unmodelled(survey: Survey, traced: Geometry) -> str:

@@ -14,13 +14,13 @@ from hyperspy_stereo.image.inputs.modes import (
     read_possible_modes,
 )
 from hyperspy_stereo.lines.detection.detector import load_detector
+from hyperspy_stereo.lines.detection.passes import Passes
 from hyperspy_stereo.lines.detection.polarity import (
     AUTOMATIC,
     BRIGHT,
     DARK,
     Polarity,
     combine_polarities,
-    find_polarity,
 )
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.threads import in_threads
@@ -59,13 +59,9 @@ def choose_modes(
     if is_stated:
         measured = [Polarity(polarity == DARK, 1.0 if polarity == DARK else -1.0)] * len(images)
     else:
-        detector = load_detector(device=device)
-
-        def measure(index: int) -> Polarity:
-            image = images[index]
-            return find_polarity(image.intensity, detector, image.is_valid, expected[index])
-
-        measured = in_threads(measure, range(len(images)))
+        network = load_detector(device=device).network
+        passes = [Passes(image.intensity, image.is_valid, network) for image in images]
+        measured = in_threads(Passes.find_polarity, passes)
 
     chosen = ChosenModes([], [], [])
     doubts: dict[str, list[str]] = {}

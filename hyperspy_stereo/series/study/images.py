@@ -15,11 +15,11 @@ import numpy as np
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.files.companions import files_behind, fingerprint
 from hyperspy_stereo.image.fingerprint import digest_of
+from hyperspy_stereo.lines.detection.detector_weights import weights_name
 from hyperspy_stereo.lines.projected.files import VERSION, read_archive
 from hyperspy_stereo.lines.projected.foil import Thickness
 from hyperspy_stereo.lines.projected.loop_finder import WEIGHTS as LOOP_WEIGHTS
 from hyperspy_stereo.lines.projected.roi_files import RoiFile
-from hyperspy_stereo.neural.dinov2 import MissingModelError, is_switched_off
 from hyperspy_stereo.runtime.cluster import active_client, as_finished, choose_reading_scheduler
 from hyperspy_stereo.runtime.doubt_records import add_doubts, doubts_of, write_record
 from hyperspy_stereo.runtime.doubts import collect_doubts
@@ -72,9 +72,6 @@ class Measurer:
         paths = [self._locate(entry) for entry in missing]  # before a file can change
         finished = as_finished(self._compute, missing, active_client() if missing else None)
         for number, result in follow(finished, len(missing)):
-            if isinstance(result, MissingModelError):  # each further attempt may take minutes
-                outcomes = {entry.name: str(result) for entry in missing} | outcomes
-                break
             if isinstance(result, ProjectedLines):
                 self._store(result, paths[number])
             outcomes[missing[number].name] = self._conclude(missing[number], result)
@@ -157,7 +154,7 @@ class Measurer:
         files = files_behind(entry.file)
         files += [each for each in self.detection.values() if _is_file(each)]
         causes = [
-            repr([__version__, VERSION, LOOP_WEIGHTS, is_switched_off(), sorted(self.detection)]),
+            repr([__version__, VERSION, LOOP_WEIGHTS, weights_name(None), sorted(self.detection)]),
             repr([row.pixel, row.true_pixel, row.detector, row.frame, row.mode]),
             *(_as_hashable(self.detection[name]) for name in sorted(self.detection)),
             *(fingerprint(Path(file)) for file in files if _is_file(file)),

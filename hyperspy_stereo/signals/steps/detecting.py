@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import fields, replace
-from functools import partial
 from typing import Any
 
 import dask
@@ -12,12 +11,9 @@ import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo.image.inputs.checks import image_array, warn_if_constant
-from hyperspy_stereo.image.inputs.modes import expect_dark_lines, read_possible_modes
 from hyperspy_stereo.image.inputs.roi import describe_roi, mask_of_roi
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detection.causes import to_removed
-from hyperspy_stereo.lines.detection.detector import check_artefacts
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import (
     ImageLines,
     Known,
@@ -25,7 +21,7 @@ from hyperspy_stereo.lines.detection.finding import (
     find_lines,
     find_ridge_lines,
 )
-from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, check_polarity
+from hyperspy_stereo.lines.detection.polarity import DARK, check_polarity
 from hyperspy_stereo.lines.detection.stacks.stack_lines import (
     PROGRESS_DELAY_SECONDS,
     Detect,
@@ -52,7 +48,6 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {
     "unet": (
-        "artefacts",
         "augment",
         "device",
         "holes",
@@ -77,8 +72,8 @@ def detected(
 ) -> ViewStack:
     """Run a detector on each view and return a DislocationMap."""
     method_options(method, settings, OPTIONS, "detect_dislocations")
-    if method == "unet" and settings.get("weights") is None and _is_of_one_exposure(pair):
-        settings = settings | {"weights": PLAIN}  # which was trained on such views
+    if method == "unet" and _is_of_one_exposure(pair):
+        settings = {"second_look": False} | settings  # it merges their defocused lines
     views = pair._views_array()
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
@@ -120,20 +115,14 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
 
     find: Callable[..., ImageLines]
     options: Any
-    # The folder of a model is the same model, and no part of a result.
-    load_model = partial(check_artefacts, record.pop("artefacts", None), settings.get("device"))
     if method == "unet":
-        load_model()
         path, of_weights = describe_weights(settings.get("weights"))
         record |= of_weights
         known = replace(
             known,
             scales=settings.get("scales", AUTOMATIC),
             polarity=_polarity_of(pair, settings),
-            expects_dark_lines=expect_dark_lines(read_possible_modes(pair)),
         )
-        if known.polarity == AUTOMATIC and known.expects_dark_lines is not None:
-            record["polarity_of_mode"] = DARK if known.expects_dark_lines else BRIGHT
         names = {field.name for field in fields(UNetSettings)} & settings.keys()
         options = replace(UNetSettings(**{name: settings[name] for name in names}), weights=path)
         find = find_lines
@@ -141,12 +130,8 @@ def _plan_detection(pair: ViewStack, method: str, settings: dict) -> tuple[Detec
         options = {name: settings[name] for name in settings.keys() - {"holes", "roi"}}
         find = find_ridge_lines
 
-    is_lazy = pair._lazy
-
     def detect(image: np.ndarray, other: np.ndarray) -> ImageLines:
         warn_if_constant(image)
-        if is_lazy:  # a worker of a cluster has not seen the folder
-            load_model()
         return find(image, replace(known, other=other), options)
 
     return detect, record

@@ -22,27 +22,24 @@ from hyperspy_stereo.lines.detection.adaptation import (
 )
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import REMOVED_AREA
-from hyperspy_stereo.lines.detection.detector import (
-    detector_info,
-    load_detector,
-    prepare_network,
-    restore_module,
-)
+from hyperspy_stereo.lines.detection.detector import detector_info
 from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
-from hyperspy_stereo.lines.detection.network import Maps, Network, normalised
+from hyperspy_stereo.lines.detection.line_network import LineNetwork
+from hyperspy_stereo.lines.detection.network import Maps
+from hyperspy_stereo.neural.line_finder import LineFinder
 from hyperspy_stereo.runtime.doubts import report_doubt
 from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
 from hyperspy_stereo.training.detector.examples import Example, examples_of
 from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, pooled_f1
-from hyperspy_stereo.training.detector.tuning import Module, tune
+from hyperspy_stereo.training.detector.tuning import LEARNING_PARTS, tune
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
 from hyperspy_stereo.training.recipe.scene import Scene
 from hyperspy_stereo.weights.weight_files import (
     ADAPTED,
-    ENCODER,
+    NETWORK,
+    build_network,
     check_target,
     file_of,
-    has_context,
     load_weights,
     save_weights,
 )
@@ -89,7 +86,7 @@ def adapt(
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    A copy of the detector's network learns the pictures; DINOv2 stays as it is. Each half of them
+    A copy of the last layers of the detector's network learns the pictures. Each half of them
     is held out once, to measure the gain and to fit the copy's weight, calibration and threshold;
     then it learns all. In a detection the copy is averaged with the starting weights' answer, but
     only in images that look like the given ones. All others get the same lines as before.
@@ -136,26 +133,30 @@ def adapt(
             f"{Path(to).name} contains the weights to start from, which would be lost: give the "
             "adapted ones another name."
         )
-    scenes = [_scene(label) for label in labels]
     _, info = detector_info(name)
+    if NETWORK not in info:
+        raise ValueError(
+            f"The weights {info['name']!r} are of an earlier version, whose network can no longer "
+            "be adapted. Start from the default weights, and give their labels with the new ones."
+        )
+    scenes = [_scene(label) for label in labels]
     state, _ = load_weights(name, "detector")
     start_state, earlier_state = split_state(state)
-    same = ("architecture", "calibration", "thresholds", ENCODER)
+    same = ("architecture", "calibration", "thresholds", NETWORK)
     about: dict[str, Any] = {key: info[key] for key in same if key in info}
     about |= {"name": Path(to).stem, "version": "1", "kind": "detector"}
     threshold, _ = thresholds(info)
-    copied_state = earlier_state or start_state
 
     with tempfile.TemporaryDirectory() as folder:
         # Without any earlier adaptation, which the new one replaces.
         plain = save_weights(Path(folder) / "start.safetensors", start_state, about)
-        groups = [examples_of(scene, plain, has_context(copied_state)) for scene in scenes]
+        groups = [examples_of(scene, plain) for scene in scenes]
     labelled = [example for group in groups for example in group]
     if not any(example.true_centre.any() for example in labelled):
         raise ValueError("The labels contain no dislocation outside the areas called 'ignore'.")
 
-    appearances = _appearances(load_detector(name).network, groups)
-    model = restore_module(copied_state, info)
+    appearances = _appearances(groups)
+    model = build_network(LineFinder, start_state | earlier_state, info)
     model, answers = _cross_train(model, groups, steps, show_progressbar)
 
     # On an image that it has learned, the copy alone would always win.
@@ -174,23 +175,26 @@ def adapt(
         )
         earlier = {ADAPTED: info[ADAPTED]} if earlier_state else {}
         return AdaptedDetector(save_weights(to, state, about | earlier), before, before)
-    adapted_state = {PREFIX + key: tensor for key, tensor in model.state_dict().items()}
+    tensors = model.state_dict()
+    adapted_state = {
+        PREFIX + key: tensors[key] for key in tensors if key.startswith(LEARNING_PARTS)
+    }
     path = save_weights(to, start_state | adapted_state, about | {ADAPTED: adaptation.as_entry()})
     return AdaptedDetector(path, before, after)
 
 
-def _appearances(network: Network, groups: Sequence[Sequence[Example]]) -> np.ndarray:
+def _appearances(groups: Sequence[Sequence[Example]]) -> np.ndarray:
     """Return the mean appearance of the views in each group."""
     means = []
     for group in groups:
-        views = [network.appearance(normalised(example.image)) for example in group]
+        views = [example.network.appearance(example.image) for example in group]
         means.append(np.mean(views, axis=0))
     return np.array(means)
 
 
 def _cross_train(
-    model: Module, groups: Sequence[Sequence[Example]], steps: int, show_progressbar: bool
-) -> tuple[Module, dict[Example, Maps]]:
+    model: LineFinder, groups: Sequence[Sequence[Example]], steps: int, show_progressbar: bool
+) -> tuple[LineFinder, dict[Example, Maps]]:
     """Return a copy that has learned all groups, and each one's maps from a copy that has not."""
     labelled = [example for group in groups for example in group]
     n_folds = N_FOLDS if len(groups) > 1 else 0
@@ -216,9 +220,9 @@ def _held_out_lines(
     return lines
 
 
-def _answers(model: Module, examples: Sequence[Example]) -> dict[Example, Maps]:
+def _answers(model: LineFinder, examples: Sequence[Example]) -> dict[Example, Maps]:
     """Return the probabilities of lines and boundaries that a trained copy gives each example."""
-    network = prepare_network(model, "cpu")
+    network = LineNetwork(model, "cpu")
     return {example: predict_adapted(example.image, example.scale, network) for example in examples}
 
 

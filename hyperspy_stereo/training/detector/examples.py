@@ -17,17 +17,18 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
 from hyperspy_stereo.image.ridge_detector import check_image
-from hyperspy_stereo.lines.detection.adaptation import PLAIN_ENLARGEMENT, scale_channels
+from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
-from hyperspy_stereo.lines.detection.network import Maps
-from hyperspy_stereo.lines.detection.scale import reduce_image
-from hyperspy_stereo.neural.dinov2 import CELL_PX, load_encoder
+from hyperspy_stereo.lines.detection.line_network import LineNetwork
+from hyperspy_stereo.lines.detection.network import Maps, normalised, scale_shape
+from hyperspy_stereo.lines.detection.passes import reduce_image
+from hyperspy_stereo.neural.line_finder import CELL_PX
 from hyperspy_stereo.neural.tiles import resized
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.labels import HALF_WIDTH
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
 
-N_WINDOWS = 16  # of an image; DINOv2 reads each once, and all crops are cut from them
+N_WINDOWS = 16  # of an image; the transformer reads each once, and all crops are cut from them
 WINDOW_PX = 320
 N_CROPS = 8  # in a batch
 CROP_PX = 96
@@ -35,7 +36,7 @@ ON_LINE_FRACTION = 0.7  # of windows and crops, which are centred near a labelle
 MAX_LOG_ZOOM = 0.2
 MAX_LOG_CONTRAST = 0.25
 MAX_NOISE = 0.2  # over the standard deviation of a crop
-TOKEN_DROPOUT = 0.2  # fraction of DINOv2's features, lest the few windows be learned by heart
+TOKEN_DROPOUT = 0.2  # fraction of the features, lest the few windows be learned by heart
 IGNORED_WEIGHT = 0.3  # of a pixel without label, where the starting weights' answer is the target
 BOUNDARY_RADIUS_PX = 2.0  # to which boundaries are widened, since they may be drawn as polylines
 CLEARANCE_PX = 3.0  # around a labelled line, in which there is no boundary unless it is labelled
@@ -65,8 +66,8 @@ class Example:
         Probability above which the starting weights call a pixel a line.
     scale : float
         Factor by which the starting weights enlarge the image.
-    has_context : bool
-        Whether the network that is to learn it asks DINOv2.
+    network : LineNetwork
+        The starting network, whose transformer describes the windows.
     """
 
     image: np.ndarray
@@ -74,7 +75,7 @@ class Example:
     start: Maps
     threshold: float
     scale: float
-    has_context: bool = False
+    network: LineNetwork
 
     @cached_property
     def is_scored(self) -> np.ndarray:
@@ -94,9 +95,8 @@ class Example:
     @cached_property
     def layers(self) -> np.ndarray:
         """Two input channels, the targets of lines and boundaries, and the weight: (5, h, w)."""
-        enlargement = 1.0 if self.has_context else PLAIN_ENLARGEMENT
-        channels = scale_channels(self.image, self.scale * enlargement)
-        shape = (channels.shape[1], channels.shape[2])
+        shape = scale_shape(self.image.shape, self.scale)
+        channels = normalised(resized(self.image, shape))
         start_line, start_boundary = self.start
         is_line = self.label & LINE > 0
         is_boundary = near(self.label & BOUNDARY > 0, BOUNDARY_RADIUS_PX)
@@ -117,9 +117,11 @@ class Example:
         return [_draw_window(self, rng) for _ in range(N_WINDOWS)]
 
 
-def examples_of(scene: Scene, weights: str | Path, has_context: bool = False) -> list[Example]:
+def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
     """Return the labelled views of a scene, each once and without its data strip."""
     settings = UNetSettings(weights)
+    network = load_detector(weights).network
+    assert isinstance(network, LineNetwork)
     examples = []
     for view, (image, label) in enumerate(zip(scene.clean, scene.label, strict=True)):
         is_repeated = view > 0 and np.array_equal(image, scene.clean[0])
@@ -131,7 +133,7 @@ def examples_of(scene: Scene, weights: str | Path, has_context: bool = False) ->
         result = find_lines(picture, Known(is_valid), settings)
         prepared, _ = reduce_image(picture, is_valid, 1.0)
         start, scale = (result.line, result.boundary), result.decisions.scale
-        examples.append(Example(prepared, label[rows], start, result.threshold, scale, has_context))
+        examples.append(Example(prepared, label[rows], start, result.threshold, scale, network))
     return examples
 
 
@@ -163,10 +165,7 @@ def _draw_window(example: Example, rng: np.random.Generator) -> Window:
             for layer in example.layers
         ]
     )
-    if example.has_context:
-        return Window(layers, load_encoder().encode(layers[1]))
-    n_cells = WINDOW_PX // CELL_PX
-    return Window(layers, np.zeros((0, n_cells, n_cells), np.float32))
+    return Window(layers, example.network.read_context(layers[:2]))
 
 
 def _draw_crop(window: Window, rng: np.random.Generator) -> Window:

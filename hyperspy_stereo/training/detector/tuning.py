@@ -1,4 +1,4 @@
-"""Trains a copy of a detector's network further, on random crops of labelled images."""
+"""Trains the decoder of a copy of the detector further, on random crops of labelled images."""
 
 from __future__ import annotations
 
@@ -11,16 +11,9 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from hyperspy_stereo.lines.detection.context_network import (
-    CLUTTER,
-    CLUTTER_GRID,
-    DISLOCATION,
-    N_EXTENDED_KINDS,
-    RIDGE,
-)
-from hyperspy_stereo.neural.context_unet import ContextUNet
+from hyperspy_stereo.lines.detection.line_network import N_EXTENDED_KINDS
 from hyperspy_stereo.neural.device import working_precision
-from hyperspy_stereo.neural.unet import ResidualUNet
+from hyperspy_stereo.neural.line_finder import RIDGE, LineFinder
 from hyperspy_stereo.training.detector.examples import Example, draw_batch
 
 LEARNING_RATE = 1e-3
@@ -30,21 +23,23 @@ WEIGHT_DECAY = 1e-4  # of kernels, and not of biases and norms
 MAX_GRADIENT_NORM = 1.0
 AVERAGE_DECAY = 0.95  # per step, of the moving average of the weights
 BOUNDARY_WEIGHT = 0.5  # in the loss
-
-Module = ResidualUNet | ContextUNet
+LEARNING_PARTS = ("spread.", "up.", "lines.", "clutter.")  # the decoder
 
 
 def tune(
-    start: Module, examples: Sequence[Example], steps: int, on_step: Callable[[], object]
-) -> Module:
+    start: LineFinder, examples: Sequence[Example], steps: int, on_step: Callable[[], object]
+) -> LineFinder:
     """Return the moving average of a copy of a network that learns some examples."""
     device = "cuda" if torch.cuda.is_available() else "cpu"
     is_bfloat16 = working_precision(device) == torch.bfloat16
     network = deepcopy(start).to(device, memory_format=torch.channels_last)  # type: ignore[call-overload]
     network.eval()  # a few images would spoil the statistics of the batch norms
-    kernels = [each for each in network.parameters() if each.ndim > 1]
     average = deepcopy(network).requires_grad_(False)
-    others = [each for each in network.parameters() if each.ndim == 1]
+    for name, parameter in network.named_parameters():
+        parameter.requires_grad_(name.startswith(LEARNING_PARTS))
+    learning = [each for each in network.parameters() if each.requires_grad]
+    kernels = [each for each in learning if each.ndim > 1]
+    others = [each for each in learning if each.ndim == 1]
     optimiser = torch.optim.AdamW(
         [{"params": kernels, "weight_decay": WEIGHT_DECAY}, {"params": others, "weight_decay": 0.0}]
     )
@@ -57,31 +52,26 @@ def tune(
             logits = _predict_logits(network, crops[:, :2], tokens)
         optimiser.zero_grad()
         _measure_loss(logits.float(), *crops[:, 2:].unbind(1)).backward()
-        torch.nn.utils.clip_grad_norm_(network.parameters(), MAX_GRADIENT_NORM)
+        torch.nn.utils.clip_grad_norm_(learning, MAX_GRADIENT_NORM)
         for group in optimiser.param_groups:
             group["lr"] = _learning_rate(step, steps)
         optimiser.step()
 
         decay = min(AVERAGE_DECAY, (1 + step) / (10 + step))
         for mean, value in zip(average.parameters(), network.parameters(), strict=True):
-            mean.lerp_(value.detach(), 1 - decay)
+            if value.requires_grad:
+                mean.lerp_(value.detach(), 1 - decay)
         on_step()
     return average.cpu()
 
 
-def _predict_logits(network: Module, channels: Tensor, tokens: Tensor) -> Tensor:
+def _predict_logits(network: LineFinder, channels: Tensor, tokens: Tensor) -> Tensor:
     """Return the logits (N, 2, H, W) of lines and of boundaries."""
-    channels = channels.contiguous(memory_format=torch.channels_last)
-    if isinstance(network, ResidualUNet):
-        return network(channels)
-    logits = network(channels, *network.context(tokens.permute(0, 2, 3, 1)))
-    ridge = logits[:, RIDGE]
-    dislocation = logits[:, DISLOCATION]
-    # The logit of the product of both probabilities.
-    line = -torch.stack([-ridge, -dislocation, -ridge - dislocation]).logsumexp(dim=0)
-    extended = logits[:, CLUTTER, *CLUTTER_GRID][:, :N_EXTENDED_KINDS].amax(dim=1, keepdim=True)
-    boundary = functional.interpolate(extended, line.shape[1:])
-    return torch.cat([line[:, None], boundary], dim=1)
+    levels = network.encode(channels.contiguous(memory_format=torch.channels_last))
+    lines, clutter = network.decode(tokens, levels)
+    extended = clutter[:, :N_EXTENDED_KINDS].amax(dim=1, keepdim=True)
+    boundary = functional.interpolate(extended, lines.shape[2:])
+    return torch.cat([lines[:, RIDGE, None], boundary], dim=1)
 
 
 def _learning_rate(step: int, steps: int) -> float:

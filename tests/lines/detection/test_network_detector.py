@@ -8,10 +8,10 @@ import numpy as np
 import pytest
 import torch
 
-from hyperspy_stereo.lines.detection import detector as module
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.neural import tiles as tiling
+from hyperspy_stereo.neural.line_finder import LineFinder
 from hyperspy_stereo.neural.tiles import lines_back
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.weights import save_weights
@@ -120,7 +120,7 @@ def test_lines_of_any_width_are_found_at_their_centre(fwhm, scale):
         image, Known(is_valid=np.ones(image.shape, bool)), UNetSettings(straight_boundaries=False)
     )
     assert (lines.line[:, [70, 180]] > 0.25).mean() > 0.9
-    assert 2 <= (lines.line > 0.25).sum(axis=1).mean() / 2 <= 7
+    assert min(fwhm / 2, 2) <= (lines.line > 0.25).sum(axis=1).mean() / 2 <= 7
     factor = lines.decisions.scale
     assert {"larger": factor > 1.34, "same": factor == 1, "smaller": factor < 0.65}[scale]
 
@@ -170,21 +170,15 @@ def test_scales_are_averaged(tiny_detector):
     image = drawn((96, 96), [40])
     one, two = (unet_probability(image, tiny_detector, scales=s)[0] for s in (1, 1.5))
     both = unet_probability(image, tiny_detector, scales=(1, 1.5))[0]
-    np.testing.assert_allclose(both, (one + two) / 2, atol=1e-6)
+    np.testing.assert_allclose(both, (one + 1.5 * two) / 2.5, atol=1e-6)
     assert np.abs(one - two).max() > 0.01
 
 
-def test_augmented_answer_does_not_depend_on_a_mirror(tiny_detector):
+def test_an_augmented_detection_makes_more_passes_and_finds_the_same_lines(tiny_detector):
     image = drawn((96, 112), [40, 77])
     plain, seen = (unet_probability(image, tiny_detector, augment=a)[0] for a in (False, True))
-    mirrored = unet_probability(image[:, ::-1].copy(), tiny_detector, augment=True)[0][:, ::-1]
     assert (seen[:, [40, 77]] > 0.5).mean() > 0.95
-    # The two scales beside the best one are seen once, the mirrored views four times as much.
-    assert (
-        np.abs(seen - mirrored).mean()
-        < np.abs(plain - unet_probability(image[:, ::-1].copy(), tiny_detector)[0][:, ::-1]).mean()
-        + 1e-4
-    )
+    assert np.abs(seen - plain).max() > 0.01
 
 
 def test_fill_around_an_aligned_view_is_no_line(tiny_detector):
@@ -260,18 +254,17 @@ def test_bad_options_are_refused(tiny_detector, options, message):
 
 def test_calibration_of_the_weights_is_applied(tiny_detector, copy):
     image = drawn((96, 96), [40])
-    raw_line, raw_boundary = unet_probability(image, tiny_detector)
+    raw_line, _ = unet_probability(image, tiny_detector)
     table = {"line": {"raw": [0, 0.5, 1], "right": [0, 0.1, 0.6]}}
-    line, boundary = unet_probability(image, copy(calibration=table))
+    line, _ = unet_probability(image, copy(calibration=table))
     np.testing.assert_allclose(line, np.interp(raw_line, [0, 0.5, 1], [0, 0.1, 0.6]), atol=1e-6)
-    np.testing.assert_array_equal(boundary, raw_boundary)
 
 
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
         ({"calibration": {"line": {"raw": [0, 1], "right": [1, 0]}}}, "growing"),
-        ({"calibration": {"other": {}}}, "'line' and 'boundary'"),
+        ({"calibration": {"other": {}}}, "with 'line'"),
         ({"architecture": {"depth": 3}}, r"network\.architecture"),
         ({"architecture": {"widths": [8, 16]}}, "do not fit the network ResidualUNet"),
         ({"architecture": {"widths": [8, 12], "inputs": 3}}, "takes 3 channels"),
@@ -337,19 +330,17 @@ def test_folding_changes_nothing():
         assert torch.equal(net(x), expected)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("weights", "tolerance", "n_steps"), [("LINES_2", 0, 0), ("LINES_3", 0.05, 10)]
-)
-def test_a_processor_with_bfloat16_finds_the_same(monkeypatch, weights, tolerance, n_steps):
-    image = drawn((128, 160), [40, 110], noise=0.05)
-    found = []
-    for is_supported in (lambda: False, lambda: True):
-        module._built.cache_clear()
-        monkeypatch.setattr(torch.cpu, "_is_avx512_bf16_supported", is_supported, raising=False)
-        monkeypatch.setattr("hyperspy_stereo.neural.dinov2._encoders", {})
-        found.append(unet_probability(image, weights)[0])
-    module._built.cache_clear()  # or later tests would compute in a precision that is not theirs
-    # The crests of the coarse pass are redrawn, and may step aside by a pixel.
-    assert np.count_nonzero(np.abs(found[0] - found[1]) > tolerance) <= n_steps
-    assert (found[0] > 0.5).any()
+def test_folding_the_line_finder_changes_nothing():
+    torch.manual_seed(0)
+    net = LineFinder(widths=(4, 6, 8, 64), n_layers=1).train()
+    x = torch.randn(4, 2, 32, 48)
+    with torch.no_grad():
+        net(x)
+        torch.testing.assert_close(net.folded()(x), net.eval()(x), atol=1e-4, rtol=0)
+
+
+def test_cells_unfold_to_the_maps_that_they_came_from():
+    maps = np.arange(3 * 32 * 48).reshape(3, 32, 48)
+    cells = tiling.fold_cells(maps, 16)
+    assert cells[:256, 1, 2].tolist() == maps[0, 16:, 32:].ravel().tolist()
+    np.testing.assert_array_equal(tiling.unfold_cells(cells, 16), maps)

@@ -1,4 +1,4 @@
-"""The polarity of an image comes from its lines, can be stated, and warns where it is unsure."""
+"""The polarity of an image comes from its lines, and can be stated."""
 
 import numpy as np
 import pytest
@@ -7,9 +7,12 @@ from benchmarks.detection.own_foils import add_noise, paint_foil
 from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph, StereoPair
 from hyperspy_stereo.lines.detection.detector import load_detector
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
-from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities, find_polarity
-from hyperspy_stereo.runtime.warning_classes import ImageQualityWarning
+from hyperspy_stereo.lines.detection.passes import Passes
+from hyperspy_stereo.lines.detection.polarity import Polarity, combine_polarities
+
+
+def find_polarity(image):
+    return Passes(image, np.ones(image.shape, bool), load_detector().network).find_polarity()
 
 
 def foil(contrasts, seed=0, side=96):
@@ -30,7 +33,7 @@ def test_distinct_images_decide_for_those_that_were_recorded_alike():
 
 def test_an_image_and_its_negative_get_opposite_answers():
     image = foil([-30, -30, 25])
-    positive, negative = (find_polarity(each, load_detector()) for each in (image, 255 - image))
+    positive, negative = (find_polarity(each) for each in (image, 255 - image))
     assert positive.is_dark
     assert not negative.is_dark
     assert negative.balance == pytest.approx(-positive.balance, abs=0.01)
@@ -41,7 +44,7 @@ def test_lines_outweigh_stronger_spots_of_the_other_polarity():
     y, x = np.mgrid[:96, :96]
     for row in (15, 48, 80):
         image += 120 * np.exp(-((x - 48) ** 2 + (y - row) ** 2) / 10)
-    assert find_polarity(image, load_detector()).is_dark
+    assert find_polarity(image).is_dark
 
 
 def test_the_polarity_of_each_view_is_recorded():
@@ -49,36 +52,21 @@ def test_the_polarity_of_each_view_is_recorded():
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["dark", "bright"]
 
 
-@pytest.mark.slow
-def test_lines_of_both_polarities_warn_a_plain_unet_unless_it_is_stated(recwarn):
-    image = Micrograph(foil([-30, 30, -30, 30], side=128))
-    maps = image.detect_dislocations(weights=PLAIN, polarity="bright")
+def test_a_stated_polarity_is_kept():
+    maps = Micrograph(foil([-30, -30, 30])).detect_dislocations(polarity="bright")
     assert maps.metadata.Stereo.Detection.polarity == "bright"
-    assert not any("polarity=" in str(warning.message) for warning in recwarn)
-    with pytest.warns(ImageQualityWarning, match='State polarity="dark" or "bright"'):
-        image.detect_dislocations(weights=PLAIN)
+    assert not maps.metadata.Stereo.Detection.Decisions.has_dark_lines[0]
 
 
-@pytest.mark.slow
-def test_the_mode_of_the_file_decides_where_the_lines_do_not(recwarn):
-    image = Micrograph(foil([-30, 30, -30, 30], side=128))
-    image.metadata.General.title = "weak beam 12"
-    maps = image.detect_dislocations(weights=PLAIN)
-    assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
-    assert not any("polarity=" in str(warning.message) for warning in recwarn)
-
-
-@pytest.mark.slow
-def test_a_clear_negative_overrules_its_mode_with_a_warning():
+def test_a_clear_negative_overrules_its_mode():
     negative = Micrograph(-add_noise(paint_foil(0, 192)[0], np.random.default_rng(0)))
     negative.metadata.General.title = "BF-TEM 12"
-    with pytest.warns(ImageQualityWarning, match="bright, as in a negative"):
-        maps = negative.detect_dislocations(weights=PLAIN)
+    maps = negative.detect_dislocations()
     assert list(maps.metadata.Stereo.Detection.found_polarity) == ["bright"]
 
 
 @pytest.mark.long
 def test_bright_slip_traces_seldom_outvote_dark_lines_in_silence():
     scenes = [strained_scene(2_580_000 + n, subject="pile-up") for n in range(12)]
-    polarities = [find_polarity(scene.clean[0], load_detector()) for scene in scenes]
+    polarities = [find_polarity(scene.clean[0]) for scene in scenes]
     assert sum(not each.is_dark and not each.is_doubtful for each in polarities) <= 2

@@ -19,7 +19,7 @@ from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.scene import LINE
 from hyperspy_stereo.weights import load_weights, save_weights
 
-SHIPPED = "detector-lines-2"
+SHIPPED = "detector-lines-4"
 
 
 def picture(seed):
@@ -43,34 +43,21 @@ def detect(image, weights):
     return Micrograph(image).detect_dislocations(weights=weights, **settings)
 
 
-def adapt_to_pile_up(folder, weights, noise_level=0.3):
-    """Return some weights, adapted to three frames of one faint pile-up; and a fourth frame."""
+def adapt_to_pile_up(folder, noise_level):
+    """Return the default weights, adapted to three frames of a faint pile-up; and a fourth."""
     scene = strained_scene(2_550_110, 160, subject="pile-up")
     image, lines = scene.clean[0], scene.label[0] & LINE > 0
     noise = np.random.default_rng(0).normal(0, noise_level * image.std(), (4, *image.shape))
     *frames, further = (labelled_pair(frame, frame, lines) for frame in image + noise)
     to = folder / "mine.safetensors"
-    return adapting.adapt(frames, to, weights, steps=30, show_progressbar=False), further
+    return adapting.adapt(frames, to, steps=30, show_progressbar=False), further
 
 
 @pytest.fixture(scope="module")
 def adapted(tmp_path_factory):
-    """The default detector needs more noise than the plain one to leave room for a gain."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(examples, "N_WINDOWS", 4)
-        return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), None, noise_level=1.5)
-
-
-@pytest.mark.long
-def test_a_further_frame_gains_where_the_starting_weights_are_poor(tmp_path):
-    mine, frame = adapt_to_pile_up(tmp_path, SHIPPED)
-    shipped, own = (detect(frame.clean[0], weights) for weights in (SHIPPED, mine))
-    before, after = (line_scores(maps.mask()[0], frame.label[0])["f1"] for maps in (shipped, own))
-    assert after > before + 0.05
-    assert mine.after > mine.before
-    assert list(own.metadata.Stereo.Detection.likeness) == [1.0]
-    assert "likeness" not in shipped.metadata.Stereo.Detection
-    assert load_weights(mine, "detector")[1]["format"] == 2
+        return adapt_to_pile_up(tmp_path_factory.mktemp("adapted"), noise_level=1.5)
 
 
 @pytest.mark.slow
@@ -91,18 +78,21 @@ def test_an_unlike_image_keeps_its_lines_and_warns(adapted):
 def test_the_default_detector_itself_learns_and_gains_on_a_further_frame(adapted):
     mine, frame = adapted
     tensors = load_file(mine.path)
-    name = "context.reduce.weight"
+    name = "lines.weight"
     assert not np.array_equal(tensors[f"adapted.{name}"], tensors[name])
     shipped, tuned = (detect(frame.clean[0], weights) for weights in (None, mine))
     before, after = (line_scores(maps.mask()[0], frame.label[0])["f1"] for maps in (shipped, tuned))
     assert after > before + 0.05
+    assert mine.after > mine.before
+    assert list(tuned.metadata.Stereo.Detection.likeness) == [1.0]
+    assert "likeness" not in shipped.metadata.Stereo.Detection
 
 
 @pytest.mark.slow
-def test_weights_have_the_lowest_format_that_describes_them(adapted, tmp_path):
+def test_weights_have_the_lowest_format_that_describes_them(adapted, tiny_detector, tmp_path):
     mine, _ = adapted
-    plain = save_weights(tmp_path / "plain.safetensors", *load_weights(SHIPPED, "detector"))
-    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 4]
+    plain = save_weights(tmp_path / "plain.safetensors", *load_weights(tiny_detector, "detector"))
+    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 5]
 
 
 @pytest.mark.slow
@@ -145,19 +135,19 @@ def test_ignored_areas_are_held_to_the_earlier_lines():
     scene = labelled_pair(image, image, mask & ~ignore, ignore=ignore)
     (example,) = examples.examples_of(scene, SHIPPED)
     *_, line, _, weight = example.layers
-    assert line[110:180].mean() == pytest.approx(line[10:80].mean(), rel=0.3)
-    assert weight[110:] == pytest.approx(examples.IGNORED_WEIGHT, abs=1e-3)
+    assert line[74:120].mean() == pytest.approx(line[8:54].mean(), rel=0.3)
+    assert weight[74:] == pytest.approx(examples.IGNORED_WEIGHT, abs=1e-3)
 
 
-def test_labels_without_a_scored_line_are_refused(tiny_detector, tmp_path):
+def test_labels_without_a_scored_line_are_refused(tmp_path):
     image, mask = picture(0)
     scene = labelled_pair(image, image, mask, ignore=np.ones_like(mask))
     with pytest.raises(ValueError, match="no dislocation outside"):
-        adapting.adapt([scene], tmp_path / "none.safetensors", tiny_detector)
+        adapting.adapt([scene], tmp_path / "none.safetensors")
 
 
 @pytest.mark.slow
-def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
+def test_maps_files_and_scenes_teach_a_detector(quick, tmp_path):
     (first, mask), (second, line), (third, truth) = (picture(seed) for seed in range(3))
     shapes = [
         {"label": "dislocation", "shape_type": "linestrip", "points": [[x + 1, 1], [x + 1, 127]]}
@@ -167,9 +157,9 @@ def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
     record = {"imagePath": "b.png", "shapes": shapes}
     (tmp_path / "b.json").write_text(json.dumps(record))
     pair = StereoPair.from_images(first, first, stereo_angle=4)
-    maps = pair.detect_dislocations(weights=tiny_detector, show_progressbar=False)
+    maps = pair.detect_dislocations(show_progressbar=False)
     labels = [maps, tmp_path / "b.json", labelled_pair(third, third, truth, truth)]
-    given = {"weights": tiny_detector, "steps": 2, "show_progressbar": False}
+    given = {"steps": 2, "show_progressbar": False}
     mine = adapting.adapt(labels, tmp_path / "mine.safetensors", **given)
     assert 0 < mine.before <= 1
     assert 0 < mine.after <= 1
@@ -188,7 +178,7 @@ def test_refitting_puts_the_threshold_between_lines_and_scratches(line_level, sc
     scratches = picture(1)[1].T
     answer = np.maximum(line_level * mask, scratch_level * scratches)
     maps = answer, np.zeros_like(answer)
-    example = examples.Example(image, LINE * mask.astype(np.uint8), maps, 0.3, 1.0)
+    example = examples.Example(image, LINE * mask.astype(np.uint8), maps, 0.3, 1.0, None)
     assert refitting.pooled_f1({example: answer}, 0.3) < 0.8
     fraction, table = refitting.fit_mixture({example: maps}, 0.3, refitting.FRACTIONS)
     assert fraction == refitting.FRACTIONS[0]

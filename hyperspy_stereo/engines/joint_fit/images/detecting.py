@@ -10,7 +10,6 @@ from scipy import ndimage
 
 from hyperspy_stereo.engines.joint_fit.images.area import Area
 from hyperspy_stereo.engines.multiview.recorded import RecordedImage
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.polarity import DARK
 from hyperspy_stereo.lines.detection.scale import CONTRAST_FIT_SCALES
@@ -30,13 +29,11 @@ class Detection(NamedTuple):
 def detect_lines(image: RecordedImage, device: str | None = None) -> Detection:
     """Return the lines of any width in an image, and its boundaries."""
     known = Known(image.is_valid, polarity=DARK)
-    settings = UNetSettings(PLAIN, device, straight_boundaries=False)
+    settings = UNetSettings(device=device, as_evidence=True)
     at_scales = [replace(known, scales=scale) for scale in CONTRAST_FIT_SCALES]
-    lines = np.max([find_lines(image.intensity, each, settings).line for each in at_scales], axis=0)
-    is_boundary = np.zeros(lines.shape, bool)
-    if max(lines.shape) > MIN_BOUNDARY_PX:
-        boundary = find_lines(image.intensity, known, UNetSettings(PLAIN, device)).boundary
-        is_boundary = _find_long_boundaries(boundary)
+    results = [find_lines(image.intensity, each, settings) for each in at_scales]
+    lines = np.max([each.line for each in results], axis=0)
+    is_boundary = _find_long_boundaries(np.min([each.boundary for each in results], axis=0))
     return Detection(lines * image.is_valid * ~is_boundary, is_boundary)
 
 

@@ -26,13 +26,13 @@ from hyperspy_stereo.geometry.polyline import arc_length
 
 MIN_JUNCTION_PROBABILITY = 0.55  # from which joining its arms gives more right vectors
 WEIGHTS = {
-    "constant": 0.57,
-    "deflection": 1.62,  # of the straightest way through the site
-    "balance": 3.56,  # probability that three of the vectors can add up
-    "sameness": -2.99,  # probability that the two most different arms have one vector
-    "steepness": -1.83,  # of the arms: the tracing bends ends along the beam
-    "clearance": 2.02,  # from the faces, at which lines may end by themselves
-    "gap": -0.28,
+    "constant": 1.96,
+    "deflection": 1.64,  # of the straightest way through the site
+    "balance": 2.6,  # probability that three of the vectors can add up
+    "sameness": -1.8,  # probability that the two most different arms have one vector
+    "steepness": -2.37,  # of the arms: the tracing bends ends along the beam
+    "clearance": 0.84,  # from the faces, at which lines may end by themselves
+    "gap": -0.22,
 }
 DEFLECTION_ERROR_RAD = 0.1
 FULL_CLEARANCE_PX = 15.0

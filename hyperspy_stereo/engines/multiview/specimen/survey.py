@@ -91,12 +91,8 @@ def survey_views(
     fault_normals: np.ndarray,
     keeps_look_alikes: bool,
     follower: Follower | None = None,
-    classified: Sequence[Sequence[np.ndarray]] = (),
 ) -> Survey:
-    """Find loops and sheets, and sort lines and curves. Views without tilts need a `follower`.
-
-    `classified` has for each view the paths (n, 2) that a further classifier takes for artefacts.
-    """
+    """Find loops and sheets, and sort lines and curves. Views without tilts need a `follower`."""
     rings, particles = _sort_rings(geometry, features, habits) if follower is None else ([], [])
     ellipses = [each.loops for each in features]
     flat_loops = [] if follower is None else track_loops(follower, geometry.views, ellipses)
@@ -110,8 +106,6 @@ def survey_views(
         suspicions = list(map(Suspicion.of_features, features, seams, outlines, strict=True))
         of_particles = [project(geometry.cameras, ring.points) for ring in particles]
         suspicions = _explain(suspicions, of_particles, Kind.PARTICLE)
-    for view, of_view in enumerate(classified):
-        suspicions[view] = suspicions[view].with_paths(of_view, Kind.CLASSIFIED)
     suspicions = _explain(suspicions, paths)
     kept, aside = sort_lines(geometry, suspicions, [each.plane for each in features])
     suspicions = _explain(suspicions, [project(geometry.cameras, each.points) for each in aside])

@@ -11,14 +11,13 @@ from hyperspy_stereo.engines.multiview.recorded import RecordedImage
 from hyperspy_stereo.engines.multiview.views.line_view import MIN_SIDE_PX, LineView
 from hyperspy_stereo.image.inputs.modes import has_dark_lines
 from hyperspy_stereo.lines.detection.detector import detector_info
-from hyperspy_stereo.lines.detection.detector_weights import PLAIN
 from hyperspy_stereo.lines.detection.finding import Known, UNetSettings, find_lines
 from hyperspy_stereo.lines.detection.polarity import DARK
 from hyperspy_stereo.lines.detection.scale import choose_common_pixel
 from hyperspy_stereo.runtime.threads import in_threads
 
 TRIAL_SIDE_PX = 320
-MAX_TRIAL_IMAGES = 6
+MAX_TRIAL_IMAGES = 4
 ANTIALIAS_SIGMA_PX = 0.4
 
 
@@ -38,7 +37,7 @@ def choose_pixel_size(
 
     A pixel that `resolves_loops` bins a small image only as far as its narrow lines allow.
     """
-    detector_info(PLAIN)  # the weights are read once, before any thread asks for them
+    detector_info()  # the weights are read once, before any thread asks for them
     sides = np.ptp(boxes, axis=1)
     chosen = np.unique(np.linspace(0, len(images) - 1, MAX_TRIAL_IMAGES).round().astype(int))
 
@@ -58,7 +57,7 @@ def detect_views(
     images: Sequence[RecordedImage], boxes: np.ndarray, pixel_size: float, device: str | None = None
 ) -> list[LineView]:
     """Return the views of boxes (S, 2, 2) of some images; lengths are in nm."""
-    detector_info(PLAIN)
+    detector_info()
 
     def detect_view(index: int) -> LineView:
         image, probability, is_valid = _detect(images[index], boxes[index], pixel_size, device)
@@ -90,5 +89,5 @@ def _detect(
         image = -image
     is_valid = ndimage.affine_transform(recorded.is_valid[window], order=0, **grid)
     known = Known(is_valid, scales=1.0, polarity=DARK)
-    lines = find_lines(image, known, UNetSettings(PLAIN, device, straight_boundaries=False))
+    lines = find_lines(image, known, UNetSettings(device=device, as_evidence=True))
     return image, lines.line, is_valid

@@ -40,8 +40,11 @@ def find_lettering(image: np.ndarray, device: str | None = None) -> np.ndarray:
     if not is_noisy or min(shape) < SMALLEST:
         return np.zeros(image.shape, bool)
     reduced = resized(image.astype(np.float32), shape)
+    probability = _detect_drawings(reduced, device)
+    if probability is None:
+        return np.zeros(image.shape, bool)
     ink = _measure_ink(reduced)
-    is_drawn = _keep_sure_drawings(_detect_drawings(reduced, device), ink > MIN_INK_LEVEL)
+    is_drawn = _keep_sure_drawings(probability, ink > MIN_INK_LEVEL)
     is_drawn = _complete_strokes(is_drawn, ink > MIN_STROKE_LEVEL)
     is_drawn = ndimage.maximum_filter(is_drawn, 2 * MARGIN_PX + 1)
     if is_drawn.mean() > MAX_DRAWN_FRACTION or not _has_noise(reduced, ~is_drawn):
@@ -61,17 +64,23 @@ def _measure_ink(image: np.ndarray) -> np.ndarray:
     return np.abs(level) * (contrast * np.sign(level) > MIN_INK_CONTRAST)
 
 
-def _detect_drawings(image: np.ndarray, device: str | None) -> np.ndarray:
-    """Return the probability of a drawing: the mean for the image and for a smaller negative."""
+def _detect_drawings(image: np.ndarray, device: str | None) -> np.ndarray | None:
+    """Return the probability of a drawing: the mean for a smaller negative and for the image.
+
+    There is none if the first pass rules out that any drawing is certain.
+    """
     network = load_shipped(WEIGHTS, KIND, checked_device(device))
+
+    def predict(view: np.ndarray) -> np.ndarray:
+        return in_tiles(network, lettering_channels(view), multiple=network.multiple)[0]
+
     # This gives an image and its negative the very same passes.
     image = image if has_dark_details(image) else -image
     smaller = resized(-image, _scale_shape(image.shape, SECOND_SCALE))
-    first, second = (
-        in_tiles(network, lettering_channels(each), multiple=network.multiple)[0]
-        for each in (image, smaller)
-    )
-    return (first + resized(second, _scale_shape(image.shape, 1.0))) / 2
+    first = resized(predict(smaller), _scale_shape(image.shape, 1.0))
+    if np.count_nonzero((first + 1) / 2 > MIN_CERTAIN_PROBABILITY) < MIN_SURE_PX:
+        return None
+    return (first + predict(image)) / 2
 
 
 def _scale_shape(shape: tuple[int, ...], scale: float) -> tuple[int, int]:

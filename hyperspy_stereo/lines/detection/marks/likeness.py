@@ -8,8 +8,8 @@ import numpy as np
 
 from hyperspy_stereo.lines.detection.features import load_network
 from hyperspy_stereo.lines.detection.network import Network, normalised, scale_shape
+from hyperspy_stereo.lines.detection.passes import reduce_image
 from hyperspy_stereo.lines.detection.pieces import Pieces
-from hyperspy_stereo.lines.detection.scale import reduce_image
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.tiles import resized
 

@@ -19,7 +19,7 @@ from hyperspy_stereo.lines.detection.stacks.view_doubts import rows_without_stri
 from hyperspy_stereo.runtime.progress import follow_dask
 from hyperspy_stereo.runtime.threads import shared_threads
 from hyperspy_stereo.scan.groups import ViewGroups
-from hyperspy_stereo.weights.weight_files import ADAPTED, ENCODER
+from hyperspy_stereo.weights.weight_files import ADAPTED, ENCODER, NETWORK
 
 PROGRESS_DELAY_SECONDS = 2.0  # s, below which no progress is shown
 # Views: half of the time goes into work that takes one thread only.
@@ -77,8 +77,7 @@ def describe_weights(weights: Any) -> tuple[Path, dict[str, Any]]:
     identity = {key: info[key] for key in ("name", "version", "sha256")}
     if Path(weights_name(weights)).suffix:
         identity["file"] = str(path)
-    if ENCODER in info:
-        identity[ENCODER] = info[ENCODER]
+    identity |= {key: info[key] for key in (NETWORK, ENCODER) if key in info}
     strict, permissive = thresholds(info)
     return path, {"weights": identity, "threshold": strict, "candidate_threshold": permissive}
 
@@ -107,5 +106,4 @@ def warn_of_results(
     if groups is not None:  # the outer two stand for all, each under the number of its first view
         views = views[:2]
         numbered = {int((groups.nearest == n).argmax()): results[n] for n in range(2)}
-    of_mode = record.get("polarity_of_mode")
-    warn_of_lines(views, numbered, ENCODER in record["weights"], of_mode and of_mode == DARK)
+    warn_of_lines(views, numbered)

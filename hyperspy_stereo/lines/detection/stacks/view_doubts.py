@@ -8,7 +8,6 @@ from hyperspy_stereo.image.burnt_in import data_strips, picture_rows, warn_of_st
 from hyperspy_stereo.lines.detection.area.valid_area import fill_missing
 from hyperspy_stereo.lines.detection.causes import Cause, is_removed
 from hyperspy_stereo.lines.detection.finding import ImageLines
-from hyperspy_stereo.lines.detection.polarity import BRIGHT, DARK, Polarity
 from hyperspy_stereo.lines.detection.trust import UNCERTAIN, warnings_for
 from hyperspy_stereo.neural.tiles import binned, binned_maximum
 from hyperspy_stereo.runtime.doubts import DoubtCode, report_doubt
@@ -19,27 +18,13 @@ MAX_REMOVED_FRACTION = 0.3  # of the detected length; if more is removed, a dete
 MAX_WIDTH_FRACTION, MAX_DOUBTFUL_SCALE = 1 / 40, 0.25
 
 
-def warn_of_lines(
-    images: np.ndarray,
-    results: dict[int, ImageLines],
-    is_judged: bool,
-    expects_dark_lines: bool | None,
-) -> None:
-    """Say which of the `results`, by the numbers of their views, are doubtful; each reason once.
-
-    A detector that `is_judged` by DINOv2 knows clutter, and does not depend on the polarity.
-    """
+def warn_of_lines(images: np.ndarray, results: dict[int, ImageLines]) -> None:
+    """Say which of the `results`, by the numbers of their views, are doubtful; each reason once."""
     reasons: dict[str, list[int]] = {}
     of_removed = set()
     for image, (number, lines) in zip(images, results.items(), strict=True):
         of_removed.update(removed := _judge_removed(lines))
-        doubts = [
-            *_judge_lines(image, lines, is_judged),
-            *_judge_scale(lines),
-            *([] if is_judged else _judge_polarity(lines, expects_dark_lines)),
-            *removed,
-        ]
-        for reason in doubts:
+        for reason in (*_judge_lines(image, lines), *_judge_scale(lines), *removed):
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
         is_for_the_eye = reason in of_removed or reason.startswith(UNCERTAIN)
@@ -58,7 +43,7 @@ def _name_images(numbers: list[int], all_numbers: list[int]) -> str:
     return f"image {listed}" if len(numbers) == 1 else f"images {listed}"
 
 
-def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[str]:
+def _judge_lines(image: np.ndarray, lines: ImageLines) -> list[str]:
     """Return the doubts of the statistics of a view, in about the pixels of the detector."""
     if lines.decisions.area_fraction == 0:
         return ["no part of it shows the specimen, so that it has neither lines nor an area."]
@@ -66,7 +51,7 @@ def _judge_lines(image: np.ndarray, lines: ImageLines, is_judged: bool) -> list[
     rows = slice(picture_rows(lines.causes == Cause.DRAWING).stop)
     image = binned(fill_missing(image[rows]), binning)
     probability = binned_maximum(lines.line[rows], binning)
-    boundary = binned(lines.boundary[rows], binning) if is_judged else None
+    boundary = binned(lines.boundary[rows], binning)
     scale = min(lines.decisions.scale, 1.0)
     return warnings_for(image, probability, lines.threshold, boundary, binning, scale)
 
@@ -79,21 +64,6 @@ def _judge_scale(lines: ImageLines) -> list[str]:
         f"the lines are taken to be {width:.0f} px wide, which bend contours and rows of spots can "
         "be too. Check them with plot_overlay(); scales=1 looks for narrow lines only."
     ]
-
-
-def _judge_polarity(lines: ImageLines, expects_dark_lines: bool | None) -> list[str]:
-    polarity = Polarity(lines.decisions.has_dark_lines, lines.decisions.polarity_balance)
-    advice = f'State polarity="{DARK}" or "{BRIGHT}".'
-    is_contradicted = (polarity.balance < 0) == polarity.is_dark and not polarity.is_doubtful
-    if expects_dark_lines is None and polarity.is_doubtful:
-        reason = "but hardly more clear lines have this contrast than the opposite one"
-    elif expects_dark_lines not in (None, polarity.is_dark):
-        reason = "as in a negative, although the imaging mode gives the opposite"
-    elif polarity.balance and is_contradicted:
-        reason = "as in the imaging mode, although they seem to have the opposite contrast"
-    else:
-        return []
-    return [f"the lines are taken to be {polarity.name}, {reason}. {advice}"]
 
 
 def _judge_removed(lines: ImageLines) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -22,6 +22,9 @@ from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_o
 from hyperspy_stereo.signals.steps.few_views.whole_scan import scan_of
 from hyperspy_stereo.signals.steps.segments import average_sides, with_same_contrast
 from hyperspy_stereo.signals.view_stack import ViewStack
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.engines.light_field.cores import Survey
 
 STAGES = "Summing the views", "Detecting the cores"
 
@@ -42,6 +45,8 @@ class Detection:
         For segments, the direction of the Kikuchi band in their images, degrees.
     scan : Diffraction4DStereo, optional
         Keeps the volume of its light field, for ``refine()`` and ``inspect()``.
+    survey : Survey, optional
+        What a first run has found out about the whole scan, which its halves share.
     """
 
     pair: ViewStack
@@ -49,9 +54,12 @@ class Detection:
     settings: dict[str, Any]
     band_azimuth: float | None = None
     scan: Any = None
+    survey: Survey | None = None
 
     def run(self, show_progressbar: bool | None) -> ViewStack:
         """Return the map in memory."""
+        from hyperspy_stereo.engines.light_field.core_networks import last_survey
+
         with one_blas_thread(), stages(STAGES, "Detected", shows_progress(show_progressbar)) as job:
             views = in_memory(self.views, False) if self.views._lazy else self.views
             job.begin("Detecting the cores")
@@ -60,13 +68,14 @@ class Detection:
             else:
                 maps = self._read_segments(views, self.band_azimuth)
         if maps.metadata.has_item(VOLUME):
-            ancestry.note_detection(maps, replace(self, views=views).detached())
+            done = replace(self, views=views, survey=last_survey(self.scan))
+            ancestry.note_detection(maps, done.detached())
         return maps
 
     def detached(self) -> Detection:
         """Return the same detection with nothing that would keep a scan in memory."""
         pair = _Description.of(self.pair).with_pixels(np.zeros(self.pair.data.shape, np.float32))
-        return Detection(pair, self.views, self.settings, self.band_azimuth)
+        return replace(self, pair=pair, scan=None)
 
     def _read_light_field(self, views: ViewStack) -> ViewStack:
         cores, record = light_field.detect_cores(views, self.settings, False, self.scan)

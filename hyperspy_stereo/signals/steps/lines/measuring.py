@@ -41,6 +41,7 @@ from hyperspy_stereo.signals.results.projected import ProjectedLines
 from hyperspy_stereo.signals.steps.detecting import as_map
 from hyperspy_stereo.signals.steps.lines.calibration import calibrate_map
 from hyperspy_stereo.signals.steps.lines.view_lines import lines_of_view
+from hyperspy_stereo.weights.weight_files import ENCODER, NETWORK
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
@@ -171,7 +172,8 @@ class Measurement:
         is_by_eye = detection.get("method") in BY_EYE  # masks are the work of an eye too
         evidence = Evidence()
         if not is_by_eye:
-            is_calibrated = "encoder" in detection.get("weights", {})  # as the default detector is
+            # A plain U-Net and the ridge filter give a line no probability of being clutter.
+            is_calibrated = {NETWORK, ENCODER} & detection.get("weights", {}).keys()
             doubt = state.measure_doubt(BY_EYE_DOUBT) if is_calibrated else OTHER_DETECTOR_DOUBT
             of_counted, of_removed = (measure_lengths(each).sum() for each in unsure)
             evidence = Evidence(doubt, of_counted, of_removed, self._stray_contrast)

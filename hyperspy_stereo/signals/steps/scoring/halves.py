@@ -31,6 +31,7 @@ from hyperspy_stereo.signals.view_stack import ViewStack
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.engines.light_field.cores import Survey
     from hyperspy_stereo.lines.line_set import LineSet
 
 
@@ -39,12 +40,14 @@ class Recording:
     """Some `views`, which may be lazy, and how to `detect` the map of views like them.
 
     The volume of a light field is kept with the `source`: its scan, or else its views. Without a
-    source, `detect` also takes further options of the detector of single images.
+    source, `detect` also takes further options of the detector of single images. A map has lost
+    its scan, and keeps only the `survey` of it.
     """
 
     views: ViewStack
     detect: Callable[..., Any]
     source: Signal2D | None = None
+    survey: Survey | None = None
 
     @classmethod
     def of_scan(cls, scan: Signal2D) -> Recording:
@@ -110,7 +113,9 @@ class Recording:
         views = in_memory(detection.views, False) if detection.views._lazy else detection.views
         if detection.views._lazy:
             views = segment_geometry.check_for_lines(views)
-        return cls(views, lambda half: replace(detection, views=half).run(False), source)
+        return cls(
+            views, lambda half: replace(detection, views=half).run(False), source, detection.survey
+        )
 
     @classmethod
     def _of_light_field(cls, views: ViewStack, settings: dict, source: Signal2D) -> Recording:
@@ -149,7 +154,7 @@ class Recording:
             images = halve_dose(images, views._inside_scan())
         half = views._deepcopy_with_new_data(images.reshape(views.data.shape))
         half._origin = half._ancestry = None
-        half.metadata.set_item(light_field.SURVEY_OF_WHOLE, last_survey(self.source))
+        half.metadata.set_item(light_field.SURVEY_OF_WHOLE, self.survey or last_survey(self.source))
         return half
 
 

@@ -10,49 +10,58 @@ from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
 from hyperspy_stereo.lines.detection.causes import Cause
-from hyperspy_stereo.lines.detection.context_network import (
-    KINDS_OF_CLUTTER,
-    Prediction,
-    sort_ridges,
-)
 from hyperspy_stereo.lines.detection.detector import load_detector
-from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
+from hyperspy_stereo.lines.detection.line_network import KINDS_OF_CLUTTER, Prediction
+from hyperspy_stereo.lines.detection.sorting import (
+    count_straight_ridges,
+    level_ridges,
+    name_removed,
+    trace_look_alikes,
+)
+
+ROWS = [11, 31, 51]
 
 
-def draw_prediction(log_odds):
-    """One straight ridge for each of some odds, all of which look most like fringes."""
-    ridge, odds = np.zeros((2, 96, 96), np.float32)
-    for number, value in enumerate(log_odds):
-        ridge[20 * number + 10 : 20 * number + 13] = 0.9
-        odds[20 * number : 20 * number + 20] = value
-    clutter = np.full((len(KINDS_OF_CLUTTER), 96, 96), -3.0)
-    clutter[KINDS_OF_CLUTTER.index(Cause.FRINGE)] = 1
-    return Prediction(ridge, odds, clutter)
+def draw_ridges(values):
+    """One straight ridge across the image for each of some values."""
+    ridges = np.zeros((96, 96), np.float32)
+    for row, value in zip(ROWS, values, strict=False):
+        ridges[row - 1 : row + 2] = value
+    return ridges
+
+
+def predict_fringes(ridges):
+    clutter = np.zeros((len(KINDS_OF_CLUTTER), 24, 24), np.float32)
+    clutter[KINDS_OF_CLUTTER.index(Cause.FRINGE)] = 0.8
+    return Prediction(draw_ridges(ridges), clutter)
 
 
 def test_a_ridge_is_counted_or_removed_with_its_cause():
-    detector = load_detector()
-    (line, clutter), causes = sort_ridges(draw_prediction([4, -1.5, -5]), detector, True)
-    assert (line[[11, 31, 51], 48] > detector.threshold).tolist() == [True, False, False]
-    assert causes[[11, 31, 51], 48].tolist() == [Cause.NONE, Cause.UNSURE, Cause.FRINGE]
-    assert clutter[11, 48] < 0.1 < 0.9 < clutter[51, 48]
+    view = np.random.default_rng(0).normal(0, 0.05, (96, 96)) - draw_ridges([1, 1, 1])
+    prediction = predict_fringes([0.9, 0.4, 0])
+    is_line = prediction.ridge > 0.5
+    causes = name_removed(prediction, is_line, trace_look_alikes(view, prediction, is_line))
+    assert causes[ROWS, 48].tolist() == [Cause.NONE, Cause.UNSURE, Cause.FRINGE]
+    assert not causes[60:].any()
 
 
-def test_straight_ridges_count_on_request():
-    (line, _), causes = sort_ridges(draw_prediction([-5]), load_detector(), False)
-    assert line[11, 48] > 0.8
-    assert not causes.any()
+def test_straight_look_alikes_count_on_request():
+    is_look_alike = draw_ridges([1, 1]) > 0
+    is_look_alike[20:, 40:] = False
+    line = count_straight_ridges(draw_ridges([]), is_look_alike)
+    assert line[ROWS[:2], 20].tolist() == [1, 0]
 
 
-def test_a_pass_has_no_say_on_a_ridge_that_it_does_not_see():
-    seeing = draw_prediction([3])
-    blind = Prediction(0 * seeing.ridge, seeing.log_odds - 9, seeing.clutter)
-    assert Prediction.average([seeing, blind], [1, 1]).log_odds[11, 48] > 2.5
+def test_a_line_is_judged_beside_the_clearest_ones():
+    beside_clear, among_faint = (level_ridges(draw_ridges([each, 0.6])) for each in (0.95, 0.65))
+    assert beside_clear[31, 48] < 0.5 < among_faint[31, 48]
+    assert level_ridges(draw_ridges([0.45, 0.45])).max() < 0.5
 
 
-def test_weights_that_need_an_encoder_have_their_own_format():
-    assert DetectorWeights.LINES_3.info["format"] == 3
-    assert DetectorWeights.LINES_2.info["format"] == 1
+def test_a_speck_lowers_no_level():
+    speck = np.zeros((96, 96), np.float32)
+    speck[40:43, 40:50] = 0.6
+    assert level_ridges(speck).max() < 0.5
 
 
 @pytest.mark.long
@@ -78,24 +87,23 @@ def test_a_negative_gives_the_same_lines():
 
 
 @pytest.mark.long
-def test_faint_pile_ups_are_traced_better_than_by_the_unet_alone():
+def test_faint_pile_ups_are_traced():
     scenes = [strained_scene(2_590_000 + n, subject="pile-up") for n in range(6)]
 
-    def score(scene, weights):
-        mask = Micrograph(scene.clean[0]).detect_dislocations(weights=weights).mask()[0]
+    def score(scene):
+        mask = Micrograph(scene.clean[0]).detect_dislocations().mask()[0]
         return np.nan_to_num(line_scores(mask, scene.label[0])["f1"])  # NaN without a line
 
-    gains = [score(scene, None) - score(scene, "LINES_2") for scene in scenes]
-    assert np.mean(gains) > 0.15
+    assert np.mean([score(scene) for scene in scenes]) > 0.7
 
 
 @pytest.mark.slow
 def test_tiles_leave_no_seams(monkeypatch):
     image = add_noise(paint_foil(4, 400)[0], np.random.default_rng(0)).astype(np.float32)
-    network = load_detector().context
-    whole = network.predict(image).line > 0.5
-    monkeypatch.setattr("hyperspy_stereo.lines.detection.context_network.TILE_CELLS", 20)
-    assert np.count_nonzero((network.predict(image).line > 0.5) != whole) < 0.05 * whole.sum()
+    network = load_detector().network
+    whole = network.predict(image).ridge > 0.5
+    monkeypatch.setattr("hyperspy_stereo.lines.detection.line_network.TILE_BLOCKS", 64)
+    assert np.count_nonzero((network.predict(image).ridge > 0.5) != whole) < 0.05 * whole.sum()
 
 
 @pytest.mark.long
