@@ -453,7 +453,7 @@ class StereoPair(ViewStack):
         holes: bool = True,
         scales: str | float | Sequence[float] = "auto",
         augment: bool = False,
-        second_look: bool = True,
+        second_look: bool | None = None,
         straight_boundaries: bool = True,
         device: str | None = None,
         sensitivity: float = 1.0,
@@ -486,8 +486,9 @@ class StereoPair(ViewStack):
             Factors by which "unet" enlarges the image. With "auto" the width of the lines decides.
         augment : bool
             True makes more passes of "unet", which is slower and a little better.
-        second_look : bool
-            False saves the pass of "unet" over a reduced copy, which supports diffuse lines.
+        second_look : bool, optional
+            True adds passes of "unet" over reduced copies, as for a single image. They support
+            diffuse lines and tell inclined boundaries, but the lines then match less well.
         straight_boundaries : bool
             False counts lines that run straight from edge to edge, as misfit dislocations do.
         device : str, optional

@@ -88,7 +88,7 @@ def find_straight_boundaries(view: np.ndarray, ridge: np.ndarray) -> np.ndarray:
     chords, n_chords = ndimage.label(is_straight, np.ones((3, 3)))
     for number in range(1, n_chords + 1):
         points = np.argwhere(chords == number)[:, ::-1]
-        normal = np.linalg.svd(points - points.mean(axis=0), full_matrices=False)[2][1]
+        normal = np.linalg.eigh(np.cov(points.T, bias=True))[1][:, 0]
         left, centre, right = (
             nearest_values(view, points + offset * normal) for offset in (-SIDE_PX, 0, SIDE_PX)
         )

@@ -40,7 +40,7 @@ from hyperspy_stereo.lines.detection.stacks.stored_decisions import (
 from hyperspy_stereo.runtime.arguments import method_options
 from hyperspy_stereo.runtime.progress import follow_dask
 from hyperspy_stereo.runtime.provenance import SOURCES, sources_of
-from hyperspy_stereo.runtime.view_entries import APERTURES, RECORDED
+from hyperspy_stereo.runtime.view_entries import APERTURES, INCIDENCE, RECORDED
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals.renewal import ancestry
 from hyperspy_stereo.signals.view_stack import ViewStack
@@ -72,8 +72,9 @@ def detected(
 ) -> ViewStack:
     """Run a detector on each view and return a DislocationMap."""
     method_options(method, settings, OPTIONS, "detect_dislocations")
-    if method == "unet" and _is_of_one_exposure(pair):
-        settings = {"second_look": False} | settings  # it merges their defocused lines
+    if method == "unet" and pair.n_views > 1 and pair.metadata.has_item(INCIDENCE):
+        # A coarser pass merges close lines, and differently in each of the views to be matched.
+        settings = {"second_look": False} | settings
     views = pair._views_array()
     if pair.metadata.has_item(RECORDED):
         views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
@@ -149,12 +150,6 @@ def bears_text(views: ViewStack) -> bool:
         "Stereo.Detector"
     )
     return is_recorded or not views.metadata.has_item("Stereo.scan_shape")
-
-
-def _is_of_one_exposure(views: ViewStack) -> bool:
-    """Return whether several views come from a 4D scan, or from the segments of a detector."""
-    is_tiltless = views.metadata.get_item("Stereo.geometry") == "tiltless"
-    return views.n_views > 1 and (is_tiltless or not bears_text(views))
 
 
 def dense_groups(views: ViewStack) -> ViewGroups | None:

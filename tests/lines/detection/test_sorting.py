@@ -9,11 +9,13 @@ from benchmarks.training.evaluation.scores import line_scores
 from benchmarks.training.recipe.strained import strained_scene
 from hyperspy_stereo import Micrograph
 from hyperspy_stereo.datasets.boundary_image import paint_boundary_image
+from hyperspy_stereo.lines.detection import sorting
 from hyperspy_stereo.lines.detection.causes import Cause
 from hyperspy_stereo.lines.detection.detector import load_detector
 from hyperspy_stereo.lines.detection.line_network import KINDS_OF_CLUTTER, Prediction
 from hyperspy_stereo.lines.detection.sorting import (
     count_straight_ridges,
+    find_straight_boundaries,
     level_ridges,
     name_removed,
     trace_look_alikes,
@@ -75,6 +77,13 @@ def test_the_plain_call_leaves_out_a_boundary_and_accept_brings_it_back():
     assert "boundary or edge" in lines.removed_causes
     longest = max(lines.removed_lines, key=len)
     assert editor.accept(longest[len(longest) // 2]).lines.total_length > lines.total_length + 100
+
+
+def test_a_chord_of_one_pixel_is_no_boundary(monkeypatch):
+    ridge = np.zeros((40, 40), np.float32)
+    ridge[20, 20] = 1
+    monkeypatch.setattr(sorting, "through_lines", lambda *_: ridge > 0)
+    assert not find_straight_boundaries(-ridge, ridge).any()
 
 
 @pytest.mark.slow

@@ -39,7 +39,10 @@ def choose_pixel_size(
     """
     detector_info()  # the weights are read once, before any thread asks for them
     sides = np.ptp(boxes, axis=1)
-    chosen = np.unique(np.linspace(0, len(images) - 1, MAX_TRIAL_IMAGES).round().astype(int))
+    # Chosen by their contrast, so that the order of the images does not matter.
+    by_contrast = np.argsort([image.intensity.std() for image in images])
+    ranks = np.linspace(0, len(images) - 1, MAX_TRIAL_IMAGES).round().astype(int)
+    chosen = np.unique(by_contrast[ranks])
 
     def try_pixel(pixel_size: float, pixel_of_field: float) -> list[tuple[np.ndarray, np.ndarray]]:
         def detect_middle(index: int) -> tuple[np.ndarray, np.ndarray]:
