@@ -31,7 +31,7 @@ BACKGROUND_SIGMA = 3.0
 CONTRAST_SIGMA = 12.0  # over which the contrast is made even
 FRINGE_SIGMA = 8.0  # over which parallel edges are taken for fringes
 SATURATION = 3.0  # multiple of the usual contrast, beyond which a feature counts no more
-LINE_WEIGHT = 3.75
+LINE_WEIGHT = 2.5
 EDGE_WEIGHT = 2.0
 FRINGE_COHERENCE = 0.06  # of the edges of an area, at which its features count half
 MASK_MARGIN_CELLS = 2
@@ -40,10 +40,12 @@ MASK_MARGIN_CELLS = 2
 class Overlays:
     """Lays some views on each other; the maps that it returns are in their pixels."""
 
-    def __init__(self, views: Sequence[LineView], n_cells: int = N_CELLS) -> None:
+    def __init__(
+        self, views: Sequence[LineView], n_cells: int = N_CELLS, line_weight: float = LINE_WEIGHT
+    ) -> None:
         self._views = views
         cell = choose_cell(views, n_cells)
-        self._features = in_threads(lambda view: extract_features(view, cell), views)
+        self._features = in_threads(lambda view: extract_features(view, cell, line_weight), views)
         self._to_pixels = np.diag([cell, cell, 1])
         self._to_cells = np.linalg.inv(self._to_pixels)
 
@@ -130,7 +132,7 @@ def choose_cell(views: Sequence[LineView], n_cells: int) -> float:
     return float(max(max(view.size.max() for view in views) / n_cells, MIN_CELL_PX))
 
 
-def extract_features(view: LineView, cell: float) -> np.ndarray:
+def extract_features(view: LineView, cell: float, line_weight: float = LINE_WEIGHT) -> np.ndarray:
     """Return maps (5, h, w) without a mean: one of spots, two of lines and two of edges.
 
     Lines and edges are the cosine and the sine of twice their direction. So an edge matches even
@@ -144,7 +146,7 @@ def extract_features(view: LineView, cell: float) -> np.ndarray:
     is_valid = ndimage.binary_erosion(is_valid, iterations=MASK_MARGIN_CELLS, border_value=1)
 
     spots = _equalise(_remove_background(image))
-    lines = LINE_WEIGHT * _remove_background(_draw_crests(view, cell, image.shape))
+    lines = line_weight * _remove_background(_draw_crests(view, cell, image.shape))
     along_y, along_x = np.gradient(ndimage.gaussian_filter(image, EDGE_SIGMA))
     directions = _equalise(along_x + 1j * along_y) ** 2
     edges = EDGE_WEIGHT * _remove_background(directions)

@@ -12,6 +12,7 @@ from hyperspy_stereo.engines.multiview.overlay.grouping import Overlays
 from hyperspy_stereo.engines.multiview.overlay.marks import Marks, map_positions
 from hyperspy_stereo.engines.multiview.views.line_view import LineView
 
+LINE_WEIGHT = 3.75  # more than without tilts, which change the background of the lines
 N_PARTNERS = 2  # views of the nearest tilts, on which a view is tried
 
 
@@ -60,7 +61,7 @@ class Links:
 
     @cached_property
     def _overlays(self) -> Overlays:
-        return Overlays(self._views)
+        return Overlays(self._views, line_weight=LINE_WEIGHT)
 
     def _overlay(self, first: int, other: int) -> Marks | None:
         """Return the points that two views share; each pair is searched once."""
