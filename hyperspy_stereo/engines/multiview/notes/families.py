@@ -27,7 +27,7 @@ MIN_OWN_LINES = 2  # that each shows alone
 MIN_DIFFERING_FRACTION = 0.25  # of the lines that either shows
 # Log odds by which the lines must prefer another reading to the typed one, for it to be plausible.
 MIN_RIVAL_LOG_ODDS = 0.5
-MIN_RIVAL_LOG_ODDS_IN_CONFLICT = -3.0  # if the typed one contradicts arrows, zones or itself
+MIN_RIVAL_LOG_ODDS_IN_CONFLICT = -3.0  # if arrows, zones or lines contradict the typed one
 
 
 class Objection(NamedTuple):
@@ -72,13 +72,18 @@ def object_to_indices(
         return objection
 
     is_in_conflict = objection is not None and not objection.is_of_spelling
-    min_log_odds = MIN_RIVAL_LOG_ODDS_IN_CONFLICT if is_in_conflict else MIN_RIVAL_LOG_ODDS
-    min_log_odds += weigh_confirmation(visibility, indexed.g, candidates).sum()
+    as_typed = weigh_confirmation(visibility, indexed.g, candidates).sum()
     readings = [
         reading
         for reading in _list_readings(indexed.g, families, crystal, objection is not None)
-        if weigh_confirmation(visibility, reading, candidates).sum() > min_log_odds
-        and not _contradicts_arrows(replace(indexed, g=reading), crystal)
+        if not _contradicts_arrows(replace(indexed, g=reading), crystal)
+    ]
+    gains = [weigh_confirmation(visibility, each, candidates).sum() - as_typed for each in readings]
+    # Once the lines prefer another reading, the typed one has lost its advantage over all.
+    is_doubted = is_in_conflict or max(gains, default=0) > MIN_RIVAL_LOG_ODDS
+    min_gain = MIN_RIVAL_LOG_ODDS_IN_CONFLICT if is_doubted else MIN_RIVAL_LOG_ODDS
+    readings = [
+        readings[n] for n in np.argsort(np.negative(gains), kind="stable") if gains[n] > min_gain
     ]
     if not readings:
         return None if is_in_conflict else objection
