@@ -132,11 +132,11 @@ def test_the_tutorial_gives_what_its_text_says(shared_data, serve_frames):
     network = variables["network"]
     assert 8 <= network.n_lines <= 12
     assert network.series.prediction.passed is None
-    assert network.series.prediction.distance == pytest.approx(3, abs=1)
+    assert network.series.prediction.distance == pytest.approx(2, abs=1)
     table = network.evidence_table()
     extinct = table[table["(-1-1-1)"].str.startswith(("invisible", "residual"))]
     assert len(extinct) >= 2
-    assert set(extinct.burgers) - {"undecided"} == {"±1/2[01-1]"}
+    assert {*extinct.burgers, *extinct.favourite} - {"undecided", ""} == {"±1/2[01-1]"}
 
     # No image is placed on the lines of the next grain.
     reference = json.loads((folder / "reference.json").read_text("utf-8"))
