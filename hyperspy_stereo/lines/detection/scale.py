@@ -144,7 +144,7 @@ def _loses_lines(passes: Passes, scale: float) -> bool:
         np.count_nonzero(passes.look(each).ridge > STRICT) / each
         for each in (scale, scale / SCALE_STEP)
     )
-    return fine < MIN_KEPT_LENGTH_FRACTION * coarse
+    return bool(fine < MIN_KEPT_LENGTH_FRACTION * coarse)
 
 
 def _spare_narrow_lines(factor: float, scales: np.ndarray, widths: np.ndarray) -> float:

@@ -138,8 +138,8 @@ def read_clear_visibility(network: LineSet) -> np.ndarray:
     series = series_of(network)
     # By the median, since other lines are detected where they cross an extinct one.
     of_lines = network.split_by_line(series.visibility)
-    medians = np.ma.vstack([np.ma.median(np.ma.masked_invalid(each), axis=0) for each in of_lines])
-    detected = medians.filled(np.nan)
+    medians = [np.ma.median(np.ma.masked_invalid(each), axis=0).filled(np.nan) for each in of_lines]
+    detected = np.reshape(medians, verdicts.shape)
     is_shown, is_extinct = detected >= MIN_DETECTED_VISIBLE, detected < MIN_DETECTED_RESIDUAL
     by_detector = is_shown.astype(int) - is_extinct
     _, members = group_reflections(series.reflections, series.candidates)
