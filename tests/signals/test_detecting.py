@@ -31,7 +31,7 @@ def pair(views):
 def test_network_finds_what_the_kernel_finds(pair, views, tiny_detector):
     maps = pair.detect_dislocations(method="unet", weights=tiny_detector)
     for view in range(2):
-        line, boundary = unet_probability(views[view], tiny_detector)
+        line, boundary = unet_probability(views[view], tiny_detector, second_look=False)
         # Not equal to the last bit: torch rounds by the number of its threads.
         np.testing.assert_allclose(maps.data[view], line, atol=1e-5)
         np.testing.assert_allclose(maps.attached("boundary")[view], boundary, atol=1e-5)
