@@ -63,8 +63,8 @@ def test_a_small_area_with_loops_keeps_its_geometry_by_default(irradiated):
 
 
 def test_a_fault_is_a_region_and_its_partials_have_no_vector(faulted):
-    network, _, comparison = faulted
-    assert comparison.count_sheets()["faults found"] >= 1
+    network, _, _ = faulted
+    assert "(111)" in set(network.fault_table()["plane"])  # the true one; its depth is rough
     assert set(network.fault_table().query("kind == 'fault'")["status"]) == {"candidate"}
     assert "stacking fault" not in str(network)  # until the user confirms one
     is_partial = (network.contrast_table()["kind"] == "partial").to_numpy()

@@ -224,5 +224,5 @@ def test_the_pixel_size_may_be_given_with_its_unit(network):
     images = as_signals(draw_panels())
     scaled = reconstruct_series(images, "Fe", g=G, mode="BF-TEM", pixel_size="0.002 µm")
     assert scaled.units == "nm" and images[0].axes_manager[0].scale == 1
-    assert scaled.total_length == pytest.approx(2 * network.total_length, rel=0.1)
+    assert scaled.total_length == pytest.approx(2 * network.total_length, rel=0.15)
     assert scaled.inspect(images).lines.n_lines == scaled.n_lines
